@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from backends.model.replace import replace
 from machines.rack import Rack
 
 
@@ -38,6 +39,13 @@ _RELEASE_LEASE = """
 set -- $(sanlock client status | grep '^r ')
 sanlock client release -r "$2" -p "$4" """
 
+CUT_OFF_FROM_NFS = """
+nft 'add table ip nfs; add chain ip nfs out { type filter hook output priority 0; }'
+nft add rule ip nfs out tcp dport 2049 drop"""
+BACK_TO_NFS = "nft delete table ip nfs; stat -f /srv/vms"
+NFS_UNMOUNTED = Fault("unmounted", "there is no /srv/vms/web.img", "umount /srv/vms")
+NFS_READ_ONLY = Fault("read-only", "read-only", "mount -o remount,ro /srv/vms")
+
 FAULTS = {
     "gfs2": (
         Fault("no-lease", "holds no lease", on_alpha=_RELEASE_LEASE),
@@ -61,4 +69,9 @@ FAULTS = {
         Fault("split", "split brain", "drbdadm disconnect r0"),
     ),
     "sbd": (SAN_LOST,),
+    "nfs": (
+        Fault("hung", r"/srv/vms \(filer:/srv/export\) hangs", on_alpha=CUT_OFF_FROM_NFS),
+        replace(NFS_READ_ONLY, on_alpha=BACK_TO_NFS),
+        NFS_UNMOUNTED,
+    ),
 }

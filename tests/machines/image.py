@@ -29,6 +29,7 @@ PACKAGES = (
         "lvm2-lockd",
         "drbd-utils",
         "ocfs2-tools",
+        "nfs-kernel-server",
     ),
 )
 

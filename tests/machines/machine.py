@@ -33,6 +33,10 @@ class Machine:
         self._qemu: subprocess.Popen[bytes] | None = None
         self._supervisor: Thread | None = None
 
+    @property
+    def is_on(self) -> bool:
+        return self._powered
+
     def run(self, script: str, *, check: bool = True) -> str:
         """The output of shell commands, run as root. Raises LabError at the first that fails."""
         ssh = ("ssh", "-F", self._directory / "ssh_config", self.name)

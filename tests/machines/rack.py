@@ -17,6 +17,9 @@ from lab.system import ENVIRONMENT, call, wait, write
 from machines.machine import ENDS_WITH_PARENT, PATIENCE_S, Machine
 
 NODES = ("alpha", "bravo")
+FILER = "charlie"
+"""A machine outside the cluster. It is off unless a profile switches it on."""
+HOSTS = (*NODES, FILER)
 LUNS = {1: "512M", 2: "16M"}
 TARGET = "iqn.2026-01.test.lab:san"
 POWER_PORT = 7000
@@ -30,19 +33,25 @@ class Rack:
         self.ssh_config = directory / "ssh_config"
         self.machines = {name: Machine(name, image, directory) for name in NODES}
         self.alpha, self.bravo = self.machines.values()
+        self.filer = Machine(FILER, image, directory)
+        self.hosts = {**self.machines, FILER: self.filer}
+
+    @property
+    def powered(self) -> list[Machine]:
+        return [machine for machine in self.hosts.values() if machine.is_on]
 
     def save(self, snapshot: Path) -> None:
         """Keep memory and disks as they are at one moment. The machines do not go on."""
         self.log_out()
-        for machine in self.machines.values():
+        for machine in self.powered:
             machine.pause()
-        for name, machine in self.machines.items():
-            machine.save(snapshot / f"{name}.memory")
+        for machine in self.powered:
+            machine.save(snapshot / f"{machine.name}.memory")
         _copy_disks(self.directory, snapshot)
 
     def log_out(self) -> None:
         """End the shared SSH connections."""
-        for name in NODES:
+        for name in HOSTS:
             call("ssh", "-F", self.ssh_config, "-O", "exit", name, check=False)
 
 
@@ -62,15 +71,17 @@ def running(image: Path, snapshot: Path | None = None) -> Iterator[Rack]:
         _write_ssh_config(rack)
         for part in (_network(), _san(directory), _power_switch(rack)):
             stack.enter_context(part)
-        for name, machine in rack.machines.items():
+        for name, machine in rack.hosts.items():
             stack.callback(machine.switch_off)
-            machine.switch_on(snapshot and snapshot / f"{name}.memory")
+            memory = snapshot and snapshot / f"{name}.memory"
+            if memory.exists() if memory else name in NODES:
+                machine.switch_on(memory)
         stack.callback(rack.log_out)
         if snapshot:
-            for machine in rack.machines.values():
+            for machine in rack.powered:
                 machine.resume()
         with ThreadPoolExecutor() as pool:
-            list(pool.map(_wake, rack.machines.values()))
+            list(pool.map(_wake, rack.powered))
         yield rack
 
 
@@ -84,7 +95,7 @@ def _wake(machine: Machine) -> None:
 
 def _make_disks(image: Path, directory: Path) -> None:
     overlay = ("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", image / "root.img")
-    for name in NODES:
+    for name in HOSTS:
         call(*overlay, directory / f"{name}-root.img")
         call("truncate", "--size", "64M", directory / f"{name}-data.img")
     for number, size in LUNS.items():
@@ -96,7 +107,7 @@ def _copy_disks(source: Path, target: Path) -> None:
 
 
 def _write_ssh_config(rack: Rack) -> None:
-    addresses = {name: network.address(name) for name in NODES}
+    addresses = {name: network.address(name) for name in HOSTS}
     known_hosts = rack.directory / "known_hosts"
     write(known_hosts, f"{','.join(addresses.values())} {cache.public('host-alpha')}")
     write(
@@ -121,7 +132,7 @@ def _network() -> Iterator[None]:
     network.unshare()
     try:
         network.build()
-        for name in NODES:
+        for name in HOSTS:
             call("ip", "tuntap", "add", name, "mode", "tap")
             call("ip", "link", "set", name, "master", "br0", "up")
         yield
@@ -155,9 +166,9 @@ def _power_switch(rack: Rack) -> Iterator[None]:
         def handle(self) -> None:
             action, _, name = self.rfile.readline().decode().strip().partition(" ")
             if action in ("off", "reboot"):
-                rack.machines[name].switch_off()
+                rack.hosts[name].switch_off()
             if action in ("on", "reboot"):
-                rack.machines[name].switch_on()
+                rack.hosts[name].switch_on()
             self.wfile.write(b"ok\n")
 
     with TCPServer((network.OPERATOR, POWER_PORT), Request) as server:

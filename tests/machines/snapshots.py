@@ -14,7 +14,7 @@ from machines.rack import Rack, running
 
 SCRIPTS = Path(__file__).with_name("profiles")
 FUNCTIONS = image.FILES / "functions.sh"
-PROFILES = ("gfs2", "lvmlockd", "ocfs2", "drbd", "sbd")
+PROFILES = ("gfs2", "lvmlockd", "ocfs2", "drbd", "sbd", "nfs")
 
 
 def start(profile: str) -> AbstractContextManager[Rack]:

@@ -24,6 +24,7 @@ cat >root/etc/hosts <<'END'
 10.77.0.1 san
 10.77.0.11 alpha.lab.test alpha
 10.77.0.12 bravo.lab.test bravo
+10.77.0.13 charlie.lab.test charlie filer
 END
 cat >root/etc/network/interfaces <<'END'
 auto lo eth0
@@ -35,7 +36,8 @@ END
 ln -sf /usr/share/zoneinfo/Europe/Berlin root/etc/localtime
 
 # Debian enables all that it installs. Each profile starts what it needs.
-for unit in pacemaker corosync sbd logd dlm lvmlockd lvmlocks sanlock wdmd o2cb ocfs2 cron e2scrub_reap; do
+for unit in pacemaker corosync sbd logd dlm lvmlockd lvmlocks sanlock wdmd o2cb ocfs2 cron e2scrub_reap \
+  nfs-server nfs-kernel-server nfs-blkmap fsidd; do
   rm -f root/etc/systemd/system/*.wants/$unit.service root/etc/systemd/system/*.requires/$unit.service
   rm -f root/etc/rc?.d/S??$unit
 done

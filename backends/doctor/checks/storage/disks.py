@@ -275,6 +275,8 @@ def _of_path(
             paths=(MigrationPath(target=node),),
         )
         yield replace(absent, code=Code.DISK_MISSING)
+    if disk.writable:
+        yield from _of_read_only(vm, disk, there)
     if backing.is_backing(disk):
         yield from backing.judge(context, vm, disk, there, storage.same_groups)
     for how, targets in _by_sharing(vm, there, storage).items() if disk.writable else ():
@@ -285,6 +287,18 @@ def _of_path(
             if follows and how is Sharing.LOCAL:  # Pacemaker mounts it before a start
                 finding = replace(finding, impact=MIGRATION_FAILS)
             yield finding if len(ends) == len(where) else replace(finding, paths=paths)
+
+
+def _of_read_only(vm: VM, disk: Disk, there: Mapping[str, PathInfo]) -> Iterator[Finding]:
+    for node, place in there.items():
+        mount = None if place.is_block else place.mount
+        if mount is not None and mount.is_read_only and mount.fstype in SHARED:
+            seen = f"{disk.target}: {mount.target} is mounted read-only"
+            why = "QEMU cannot write to the disk there"
+            hint = "# first read the kernel's log, which tells if an error made it read-only"
+            fix = Fix((hint, shlex.join(("mount", "-o", "remount,rw", mount.target))))
+            impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
+            yield _finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
 
 
 def _of_local(vm: VM, resource: Resource, disk: Disk, seen: str, *, has_copy: bool) -> Finding:

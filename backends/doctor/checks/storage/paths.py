@@ -53,6 +53,7 @@ class Mount(msgspec.Struct, frozen=True):
     source: str
     fstype: str
     target: str
+    is_read_only: bool = False
 
     def known_to(self, libvirt: tuple[int, int] | None) -> bool:
         """Whether this release of libvirt takes the file system for shared."""
@@ -192,6 +193,11 @@ class _Mounts(msgspec.Struct, frozen=True):
             smb1 = self.fstype == "cifs" and "vers=1.0" in (self.options or "").split(",")
             return "smb1" if smb1 else self.fstype or ""
 
+        @property
+        def mount(self) -> Mount:
+            is_read_only = "ro" in (self.options or "").split(",")
+            return Mount(self.source or "", self.kind, self.target or "", is_read_only)
+
     filesystems: tuple[Row, ...]
 
 
@@ -211,7 +217,7 @@ class _Blocks(msgspec.Struct, frozen=True):
 def parse_mounts(text: str) -> tuple[Mount, ...]:
     """Parse `findmnt --json --output SOURCE,FSTYPE,TARGET,FS-OPTIONS`. Raises `BadAnswer`."""
     rows = decode(text, _Mounts, "findmnt").filesystems
-    return tuple(Mount(row.source or "", row.kind, row.target or "") for row in rows)
+    return tuple(row.mount for row in rows)
 
 
 def parse_devices(text: str) -> tuple[Device, ...]:

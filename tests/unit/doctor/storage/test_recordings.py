@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from backends.doctor.checks.storage import locking, suite
+from backends.doctor.checks.storage import locking, nfs, suite
 from backends.doctor.examine import judge
 from backends.doctor.text import group_findings
 from backends.model.findings import State, Topic
@@ -17,7 +17,8 @@ from support.storage.recordings import load, replay, storage_probes
 
 def problems(context):
     """All but the true warning that block devices have no lock manager."""
-    findings = bad((*suite.judge(context), *locking.judge(context)))
+    hung = nfs.KIND.serves.judge(context, suite.survey(context))
+    findings = bad((*suite.judge(context), *hung, *locking.judge(context)))
     return [each for each in findings if "no lock manager" not in each.seen]
 
 
