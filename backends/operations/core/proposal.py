@@ -15,6 +15,7 @@ from backends.model.audit import Audit, PlannedMoves
 from backends.model.cluster import CibVersion, Cluster
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.overview import NO_EDITS, Editable, NodeRow, Overview, PlanEdits, Row
 from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.record import Record
 from backends.model.text import some_of
@@ -45,6 +46,7 @@ class Context(Struct, frozen=True):
     policy: MigrationPolicy = DEFAULT_POLICY
     is_fresh: bool = False
     """Whether `report` was made for this plan."""
+    edits: PlanEdits = NO_EDITS
 
 
 class Level(Enum):
@@ -114,6 +116,12 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Whether a timeout is running, so that the nodes get little time to answer."""
 
     # What is read first
+    rows: tuple[Row, ...] = ()
+    """What the actions cannot tell about a VM, such as why it stays."""
+    node_rows: tuple[NodeRow, ...] = ()
+    overview: Overview | None = None
+    """`complete` makes it if the plan has rows, or concerns several VMs."""
+    editable: Editable = Editable.NOTHING
     effects: tuple[Remark, ...] = ()
     """The most important one first."""
     forecast: tuple[str, ...] = ()
@@ -141,6 +149,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """The VMs whose guests have already ended, so that their start is no surprise."""
     losses: tuple[GuestLoss, ...] = ()
     """What guests lose besides their uptime. It needs a consent of its own."""
+    overfilled: tuple[str, ...] = ()
+    """The nodes that have too little memory for the overview's VMs. That needs its own consent."""
     losses_checked_at: float | None = None
     needs_unchecked: bool = False
     """Whether something in `not_checked` needs a consent of its own."""
