@@ -61,7 +61,7 @@ def advise_on_unreadable(record: Record) -> str:
     """Say how to get rid of a record that this release leaves alone."""
     if record.unreadable is not None and record.unreadable.is_later:
         return f"upgrade vmferry and clear it then, or ask {record.by} to clear it"
-    return "correct the record, or revert it by hand as docs/safety.md describes"
+    return "correct the record, or revert it by hand as docs/records.md describes"
 
 
 def find_unreadable(cluster: Cluster, resource: str) -> Record | None:
