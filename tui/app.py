@@ -25,7 +25,7 @@ from backends.analysis.health.events import Event
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.errors import BadConfiguration, VmferryError
+from backends.model.errors import BadConfiguration, ClusterStopped, NotACluster, VmferryError
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.prompts import Prompt
 from tui.dialogs.errors import report_worker_error
@@ -135,6 +135,8 @@ class VmferryApp(App[None]):
         self._quit_dialog: Dialog | None = None
         self._opened = asyncio.Event()
         self._has_first_screen = asyncio.Event()
+        self.advise_cluster: Callable[[str | None], str | None] | None = None
+        """Improves the fix of the error that no cluster runs on the host."""
         self.start_warnings: Sequence[str] = ()
         """Shown with the first state of the cluster."""
         self._terminal_filters: Sequence[LineFilter] = ()
@@ -228,6 +230,8 @@ class VmferryApp(App[None]):
             async for cluster in self.backend.states():
                 self.post_message(ClusterUpdated(cluster))
         except VmferryError as error:
+            if self.advise_cluster and isinstance(error, NotACluster | ClusterStopped):
+                error.fix = self.advise_cluster(error.fix)
             self.post_message(ConnectFailed(error))
 
     @work(group="commands", exclusive=True, exit_on_error=False)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import sys
 import time
+from functools import partial
 
 import click
 
 from backends.model.errors import BadConfiguration
+from tui.cli.config import advise_cluster
 from tui.cli.context import takes_hosts
 from tui.cli.options import Command
 from tui.cli.session import Session
@@ -34,7 +36,8 @@ def open_board(session: Session, at: str | None) -> int:
     need_terminal()
     from tui.cli.launcher import show_board
 
-    return show_board(session.connect(target), target, at=then)
+    advise = partial(advise_cluster, session.options)
+    return show_board(session.connect(target), target, at=then, advise_cluster=advise)
 
 
 def moment_of(at: str | None) -> float | None:

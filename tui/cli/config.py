@@ -163,10 +163,13 @@ def known_clusters(path: Path | None) -> tuple[str, ...]:
     return tuple(configuration.clusters) if configuration else ()
 
 
-def advise_cluster(options: Options) -> str | None:
-    """Return how to choose a configured cluster, if this machine was asked for lack of one."""
-    if resolve(options).hosts or not (names := known_clusters(options.config)):
-        return None
+def advise_cluster(options: Options, fix: str | None) -> str | None:
+    """Return how to choose a cluster if this machine was asked for lack of one, or else `fix`."""
+    if resolve(options).hosts:
+        return fix
+    if not (names := known_clusters(options.config)):
+        others = "`vmferry HOST` opens a cluster over SSH, and `vmferry demo` a simulated one"
+        return f"{fix}. {others}" if fix else others
     choices = " or ".join(f"`-c {name}`" for name in names)
     return f"choose a cluster with {choices}, or set `default` in the configuration file"
 

@@ -35,7 +35,7 @@ def takes_session(function: Callable[..., int | None]) -> Callable[..., int | No
         try:
             return function(ctx.obj, **{name: parameters[name] for name in own})
         except (NotACluster, ClusterStopped) as error:
-            error.fix = advise_cluster(ctx.obj.options) or error.fix
+            error.fix = advise_cluster(ctx.obj.options, error.fix)
             raise
 
     return options_everywhere(update_wrapper(called, function))

@@ -27,6 +27,7 @@ def show_board(
     clock: Callable[[], float] = time.time,
     at: float | None = None,
     app_class: Callable[..., VmferryApp] = VmferryApp,
+    advise_cluster: Callable[[str | None], str | None] | None = None,
 ) -> int:
     """Show a cluster until the operator quits. `journal`: by default that of the user.
 
@@ -43,6 +44,7 @@ def show_board(
         policy=target.policy,
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
+    app.advise_cluster = advise_cluster
     app.start_warnings = [str(error) for error in hook_errors(target.hooks)]
     asyncio.run(_until_left(app))
     discard_if_terminal_lost()

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from backends.aio.race import cancel
 from backends.analysis.health.causes import Errors, failed_fencings
+from backends.analysis.health.migrations import needs_watching
 from backends.analysis.health.problems import Grade, Health, HealthInputs, Problem
 from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.states import SILENT, is_slow_start, presence
@@ -22,6 +23,22 @@ LOOKS_BACK_S = 12 * 3600.0
 WITHIN_S = 5.0
 """How long logs and records may delay the news of an outage."""
 _MOST_FILES = 200
+_WATCH_S = 2.0
+
+
+async def watch_migrations(backend: Backend, cluster: Cluster) -> Cluster:
+    """Return a state in which running migrations can be judged, or the newest after a short wait.
+
+    The first state of a connection may not have the figures of libvirt's jobs yet.
+    """
+    if not any(map(needs_watching, cluster.migrations)):
+        return cluster
+    with suppress(TimeoutError):
+        async with asyncio.timeout(backend.limit_s(_WATCH_S)):
+            async for newer in backend.states():
+                if not any(map(needs_watching, newer.migrations)):
+                    break
+    return await backend.settled()
 
 
 async def look_up(backend: Backend, cluster: Cluster, within_s: float = WITHIN_S) -> HealthInputs:

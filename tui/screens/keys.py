@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from textual.binding import Binding
 
 from backends.analysis.health.problems import ProblemKind
+from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
 from tui.action import Scope
 from tui.actions.registry import ACTIONS, SPECS
@@ -114,6 +115,9 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
             fits = spec.about.of(controller.target(name, cluster, chosen)) is not None
             fits &= not (past and spec.changes)
             label = controller.label(name, cluster, chosen) if fits else None
+            if label and name == "abort":
+                subject = cluster.vm(controller.target(name, cluster, chosen).vm or "")
+                label = None if subject and unprotected(cluster, subject) else label
         elif binding.action in ("mark", "pick_up") and not (can_move or chosen.marked):
             label = None
         if label is not None:

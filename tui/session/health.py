@@ -78,7 +78,6 @@ class HealthMonitor:
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,
-            self._copies.forecasts,
             self._queue.state,
             frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
             frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
@@ -90,7 +89,7 @@ class HealthMonitor:
         assessment = Assessment(
             health,
             known.mobilities,
-            known.forecasts,
+            self._copies.forecasts,
             known.report,
             restarted,
             _queued_moves(known.queue),

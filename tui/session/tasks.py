@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from backends.analysis.health.problems import Assessment
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.queue import ItemState, QueueState
+from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
 from backends.model.text import duration_text, percent_text, rate_text, some_of
@@ -58,7 +59,7 @@ class TaskList:
         if queue is not None and shows_queue:
             tasks.append(_queue(queue, sorted(moving), can_stop=reboot is None))
         migrations = (
-            _migration(vm, migration, assessment.forecasts.get(vm.id))
+            _migration(cluster, vm, migration, assessment.forecasts.get(vm.id))
             for migration in cluster.migrations
             if (vm := cluster.vm(migration.vm)) is not None
         )
@@ -136,8 +137,9 @@ def _queue(queue: QueueState, migrating: list[str], *, can_stop: bool) -> Task:
     return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys if can_stop else keys[:-1])
 
 
-def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
-    tone, keys = Tone.BUSY, [("a", "Abort")]
+def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
+    tone = Tone.BUSY
+    keys = [("a", "Abort")] if unprotected(cluster, vm) is None else []
     facts: list[Span] = [(percent_text(migration.percent), Tone.STRONG)]
     if migration.phase is not Phase.COPYING or migration.preparation:
         facts = [(migration.activity, Tone.TEXT)]

@@ -134,7 +134,8 @@ class StatusLine(Widget):
         is_error = worst is not None and worst.grade is Grade.ERROR
         for_mark = 0 if past or is_error else len("  ⚠ failover")
         facts += self._worst(max(_SHORTEST, room - _width(facts) - 2 - for_mark))
-        is_moot = past or self.health.is_outage
+        is_green = self.audit and self.audit.is_survived and not self.audit.has_reservations
+        is_moot = past or self.health.is_outage or (is_error and is_green)
         others = [] if is_moot else list(self._failover(room - _width(facts) - 4))
         for fact in (*others, *self._facts(cluster), *self._lesser_facts(cluster)):
             if _width([*facts, fact]) > room:

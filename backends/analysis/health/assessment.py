@@ -25,6 +25,7 @@ from backends.analysis.health.causes import (
 )
 from backends.analysis.health.holds import judge_holds
 from backends.analysis.health.leftovers import judge_leftovers
+from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.problems import (
     Grade,
     Health,
@@ -35,7 +36,6 @@ from backends.analysis.health.problems import (
     one_for_each_fault,
 )
 from backends.analysis.health.sightings import describe_sighting, step_for_sighting
-from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_s
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import failed_migration, places
@@ -57,9 +57,10 @@ from backends.model.findings import TROUBLE, Code, Finding, Report, State
 from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import all_of, duration_text
+from backends.model.text import all_of, moment_text
 
 _Problems = tuple[Problem, ...]
+_FULL_PERCENT = 97
 
 
 class _Judged(NamedTuple):
@@ -138,7 +139,7 @@ class HealthAssessor:
         problems = self._of_resources[1]
         rescued = {*known.rescued, *_list_unprobed(cluster)}
         yield tuple(_while_rescued(each, rescued) for each in problems) if rescued else problems
-        yield tuple(_of_copies(cluster, known.forecasts))
+        yield tuple(judge_migrations(cluster))
         yield tuple(judge_leftovers(cluster))
         yield tuple(judge_holds(cluster))
         faulty = frozenset(name for name, fault in faults.items() if fault)
@@ -207,7 +208,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
     elif stale is not None:
         text = f"Pacemaker does not answer on any node: {stale.reason}"
-        look = Step("look on a node", "systemctl status pacemaker corosync")
+        look = Step("check the services on a node", "systemctl status pacemaker corosync")
         yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))
     elif cluster.quorum is False:
         yield _no_quorum(cluster)
@@ -220,16 +221,21 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
 
 
 def _no_quorum(cluster: Cluster) -> Problem:
-    members = (node for node in cluster.nodes if node.kind is NodeKind.MEMBER)
+    members = [node for node in cluster.nodes if node.kind is NodeKind.MEMBER]
     lost = all_of(node.name for node in members if node.state in LOST)
-    back = f"bring back {lost}, or repair the network between the nodes"
+    votes = sum(node.state not in LOST for node in members)
+    steps = (
+        Step(f"bring back {lost}, or repair the network between the nodes"),
+        Step(f"if that is impossible, make sure that the power of {lost} is off"),
+        Step("only then lower the expected votes", f"corosync-quorumtool -e {votes}"),
+    )
     return Problem(
         Grade.ERROR,
         ProblemKind.NO_QUORUM,
         f"no quorum{lost and f' without {lost}'}",
         fault=QUORUM,
         meaning=meaning_of_no_quorum(cluster),
-        steps=(Step(back) if lost else Step("count the votes", "corosync-quorumtool -s"),),
+        steps=steps if lost else (Step("count the votes", "corosync-quorumtool -s"),),
     )
 
 
@@ -242,7 +248,6 @@ def _fault_of(cluster: Cluster, node: Node) -> str:
 
 
 _NODE_PROBLEMS = {
-    NodeState.OFFLINE: (Grade.ERROR, "is offline"),
     NodeState.PENDING: (Grade.WARNING, "is joining the cluster"),
     NodeState.MAINTENANCE: (Grade.NOTE, "is in maintenance mode"),
     NodeState.STANDBY: (Grade.NOTE, "is in standby"),
@@ -269,19 +274,50 @@ def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
         kind=ProblemKind.FENCING_FAILED,
         text=f"fencing of {name} FAILED{reason and f' ({reason})'}",
         steps=(
-            Step(f"cut the power of {name}, and check"),
+            Step(f"power off {name} and verify that it is off"),
             Step("only then confirm its fencing", f"vmferry confirm-fencing {name}", "F"),
         ),
     )
+
+
+def _judge_offline(cluster: Cluster, name: str) -> Problem:
+    fenced = [e.at for e in cluster.fencing if e.node == name and e.status == "success" and e.at]
+    when = moment_text(max(fenced), cluster.taken_at) if fenced else ""
+    return Problem(
+        Grade.ERROR,
+        ProblemKind.NODE,
+        f"{name} is offline",
+        node=name,
+        fault=fault_of_lost(cluster, name),
+        meaning=when and f"it was last fenced at {when}",
+        steps=(
+            Step("find out why it left the cluster", f"vmferry why {name}"),
+            Step(f"if {name} does not rejoin by itself, power it on and start Pacemaker there"),
+        ),
+    )
+
+
+def _is_full(node: Node) -> bool:
+    """Return whether a node has hardly any memory left. Unused huge pages count as free."""
+    if not node.memory_bytes or node.memory_used_bytes is None:
+        return False
+    used_bytes = node.memory_used_bytes - (node.free_huge_pages_bytes or 0)
+    return 100 * used_bytes > _FULL_PERCENT * node.memory_bytes
 
 
 def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Problem]:
     fault, name, stale = _fault_of(cluster, node), node.name, cluster.stale
     if node.state is NodeState.UNCLEAN:
         yield _unclean(cluster, name, known.fencing_errors.get(name))
+    elif node.state is NodeState.OFFLINE:
+        yield _judge_offline(cluster, name)
     elif (found := _NODE_PROBLEMS.get(node.state)) is not None:
         grade, words = found
         yield Problem(grade, ProblemKind.NODE, f"{name} {words}", node=name, fault=fault)
+    if node.state not in LOST and _is_full(node):
+        text = f"{name} is almost out of memory (over {_FULL_PERCENT} % used)"
+        balance = Step("move VMs to other nodes", "vmferry balance", "B")
+        yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, steps=(balance,))
     if node.health is not None:
         grade = Grade.WARNING if node.health == "red" else Grade.NOTE
         yield Problem(grade, ProblemKind.NODE, f"the health of {name} is {node.health}", node=name)
@@ -429,22 +465,6 @@ def _of_mobility(known: _Judged) -> Iterator[Problem]:
         why = f": {mobility.why}" if mobility.why else ""
         text, fault = f"{found[1].format(vm.id)}{why}", known.fault or mobility.why or ""
         yield Problem(found[0], ProblemKind.MOVE, text, vm.id, fault=fault)
-
-
-def _of_copies(cluster: Cluster, forecasts: Mapping[str, Forecast]) -> Iterator[Problem]:
-    """A guarded migration may be late; that it will never arrive is still a warning."""
-    for migration in cluster.migrations:
-        forecast, vm = forecasts.get(migration.vm), cluster.vm(migration.vm)
-        if forecast is None or not forecast.bad or vm is None:
-            continue
-        stalled = forecast.kind is ForecastKind.STALLED
-        if vm.maintenance and not stalled:
-            continue
-        grade = Grade.ERROR if stalled and not vm.maintenance else Grade.WARNING
-        left_s = reboots_in_s(vm, migration)
-        reboot = f"REBOOT of {vm.id} in {duration_text(left_s)}: " if left_s is not None else ""
-        text = f"{reboot}{forecast.text}"
-        yield Problem(grade, ProblemKind.COPY, text, vm.id, fault=f"migration of {vm.id}")
 
 
 def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:

@@ -131,7 +131,9 @@ def _held(cluster: Cluster, vm: VM) -> Cause | None:
     if cluster.maintenance:
         return Cause("maintenance", "the cluster is in maintenance mode")
     if vm.maintenance:
-        return Cause(f"VM {vm.id}", "it is in maintenance mode", (Step("end that", key="H"),))
+        return Cause(
+            f"VM {vm.id}", "it is in maintenance mode", (Step("end its maintenance mode", key="H"),)
+        )
     if not vm.managed and not vm.failed:
         manage = Step("let Pacemaker manage it", f"vmferry manage {vm.id}")
         return Cause(f"VM {vm.id}", "it is unmanaged", (manage,))
@@ -153,7 +155,7 @@ def _failed(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Error
         f"vmferry cleanup {last.resource}",
         "C" if last.resource == vm.id else None,
     )
-    return Cause(fault_of_failure(cluster, last), reason, (Step(fix or "mend that error"), again))
+    return Cause(fault_of_failure(cluster, last), reason, (Step(fix or "fix that error"), again))
 
 
 def _failures_of_needed(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:

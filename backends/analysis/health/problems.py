@@ -114,7 +114,6 @@ class HealthInputs(Struct, frozen=True):
 
     report: Report | None = None
     mobilities: Mapping[str, Mobility] = field(default_factory=dict)
-    forecasts: Mapping[str, Forecast] = field(default_factory=dict)
     queue: QueueState | None = None
     rescued: frozenset[str] = frozenset()
     """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""

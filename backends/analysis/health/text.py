@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
-from backends.model.text import duration_text
+from backends.model.text import span_text
 
 _TOGETHER_S = 30.0
 
@@ -17,7 +17,7 @@ def moment_of(cluster: Cluster, now: float) -> float:
 
 
 def headline(health: Health, cause: Problem, now: float) -> str:
-    """Such as `fencing of delta FAILED: 6 VMs down for 2:20`."""
+    """Such as `fencing of delta FAILED: 6 VMs down for 21 s`."""
     down = health.casualties(cause)
     if not down:
         return cause.text
@@ -68,4 +68,4 @@ def details(health: Health, cause: Problem, now: float) -> Iterator[str]:
 def _span(down: Problem, now: float) -> str:
     if down.since is None:
         return ""
-    return f" for {'at least ' * down.or_earlier}{duration_text(now - down.since)}"
+    return f" for {'at least ' * down.or_earlier}{span_text(now - down.since)}"

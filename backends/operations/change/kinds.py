@@ -232,11 +232,11 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         of_nodes=True,
         hazard="confirm that it has no power",
         warning=(
-            "ONLY CONFIRM THIS IF YOU HAVE SEEN THAT {0} HAS NO POWER. Pacemaker then starts its "
-            "VMs elsewhere. If they still run on {0}, both copies write to the same disks and "
-            "destroy them."
+            "ONLY CONFIRM THIS IF YOU HAVE SEEN THAT {0} HAS NO POWER. Pacemaker may then start "
+            "its VMs elsewhere. If they still ran on {0}, two instances would write to the same "
+            "disks and destroy them."
         ),
-        no_undo="the VMs of the node are started elsewhere",
+        no_undo="Pacemaker treats the node as fenced from then on",
     ),
     ChangeKind.LIFT_BAN: ChangeSpec(
         label="Lift the ban",

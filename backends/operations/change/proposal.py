@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from backends.analysis.health.causes import is_halted
 from backends.analysis.moves.batches import with_history_cleared
 from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
@@ -34,6 +35,10 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
     is_final = spec.no_undo and not change.undo
     asked = change.vm if spec.stops_guest else None  # its stop needs no reason
     told = [replace(a, reason=None) if a.resource == asked else a for a in predicted.actions]
+    effects = describe_actions(cluster, told)
+    if change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster):
+        waits = Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
+        effects = (waits, *effects) if told else (waits,)
     draft = Proposal(
         context=context,
         plan=change,
@@ -49,7 +54,7 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
         version=cluster.version,
         effects=(
             *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
-            *describe_actions(cluster, told),
+            *effects,
             *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
         ),
         refusal=predicted.objection,

@@ -7,7 +7,6 @@ import pytest
 from backends.analysis.constraints import left_over
 from backends.analysis.health.assessment import HealthAssessor, judge_health
 from backends.analysis.health.problems import Grade, Health, HealthInputs
-from backends.analysis.moves.forecast import Forecast, ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import Move, QueueItem, QueueState
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
@@ -97,15 +96,37 @@ def test_a_failure_is_told_with_its_reason() -> None:
     assert found.nodes["bravo"][0].text == "start of vip failed on bravo"
 
 
-def test_a_stalled_copy_is_an_error_until_it_is_guarded() -> None:
-    migration = Migration("web1", "alpha", "bravo", Phase.COPYING)
-    cluster = replace(WELL, migrations=(migration,))
-    known = HealthInputs(
-        forecasts={"web1": Forecast(ForecastKind.STALLED, "web1 does not converge")}
+@pytest.mark.parametrize(
+    ("settings", "grade"),
+    [
+        ({"migrate_to_on_fail": None}, Grade.ERROR),
+        ({"migrate_to_on_fail": "block"}, Grade.WARNING),
+        ({"maintenance": True}, Grade.WARNING),
+    ],
+)
+def test_a_stalled_migration_is_an_error_unless_its_guest_is_protected(settings, grade) -> None:
+    migration = Migration("web1", "alpha", "bravo", Phase.COPYING, stalled=True)
+    cluster = replace(WELL, vms=(replace(vm(), **settings),), migrations=(migration,))
+    assert health(cluster).of_vm("web1") is grade
+
+
+def test_a_migration_first_seen_in_a_late_pass_is_not_fine() -> None:
+    migration = Migration(
+        "web1", "alpha", "bravo", Phase.COPYING, iteration=9, pass_bytes=(1,), deadline_s=20
     )
-    assert health(cluster, known).of_vm("web1") is Grade.ERROR
-    guarded = replace(cluster, vms=(replace(vm(), maintenance=True),))
-    assert health(guarded, known).of_vm("web1") is Grade.WARNING
+    cluster = replace(WELL, vms=(replace(vm(), migrate_to_on_fail=None),), migrations=(migration,))
+    assert "REBOOT of web1 in 0:20 unless" in health(cluster).worst.text
+
+
+@pytest.mark.parametrize(
+    ("used", "free_huge", "grade"),
+    [(100, None, Grade.WARNING), (90, 0, Grade.FINE), (99, 40, Grade.FINE)],
+)
+def test_a_node_without_free_memory_is_a_warning(used, free_huge, grade) -> None:
+    node = replace(
+        WELL.nodes[0], memory_bytes=100, memory_used_bytes=used, free_huge_pages_bytes=free_huge
+    )
+    assert health(replace(WELL, nodes=(node, *WELL.nodes[1:]))).of_node(node.name) is grade
 
 
 def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:

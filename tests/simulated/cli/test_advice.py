@@ -95,3 +95,9 @@ class Busy(SimulatedBackend):
 def test_a_refusal_is_told_without_waiting_for_the_doctor(vmferry: Vmferry) -> None:
     ended = vmferry("preview", "web1", "alpha", on=Busy(3, 12, 1, 0.0, "calm"))
     assert ended.code == 4
+
+
+def test_unread_certificates_do_not_concern_a_migration_over_ssh(vmferry):
+    backend = SimulatedBackend(4, 24, 1, 0, "by-hand")
+    said = vmferry("move", "web1", "charlie", "--dry-run", on=backend).out
+    assert "LIVE" in said and "NOT CHECKED" not in said

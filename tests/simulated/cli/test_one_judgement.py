@@ -178,7 +178,7 @@ async def compare_board(backend, journal, status, survives):
             shown = [(each.kind.value, each.text) for each in known.health.urgent]
             return (
                 not audits.is_checking
-                and [each for each in shown if each[0] != "copy"] == problems
+                and shown == problems
                 and all(known.mobility_of(backend.cluster.vm(vm)).kind == moves[vm] for vm in moves)
             )
 

@@ -1,5 +1,6 @@
 """During an outage, each command begins with its cause, its casualties and the next step."""
 
+import asyncio
 import json
 
 import pytest
@@ -11,10 +12,12 @@ from backends.model.cluster import (
     Cluster,
     Failure,
     Fencing,
+    Migration,
     Node,
     NodeState,
     Obstacle,
     Operation,
+    Phase,
     VMState,
 )
 from backends.model.findings import Facts, ProbeResult
@@ -37,8 +40,8 @@ def after(scenario, seconds):
 @pytest.mark.parametrize(
     ("scenario", "cause", "step"),
     [
-        ("fencing-fails", "fencing of delta FAILED: 6 VMs down for 1:", "confirm-fencing delta"),
-        ("quorum-loss", "no quorum without charlie and delta: 23 VMs down for 1:", "bring back"),
+        ("fencing-fails", "fencing of delta FAILED: 6 VMs down for 7", "confirm-fencing delta"),
+        ("quorum-loss", "no quorum without charlie and delta: 23 VMs down for 7", "bring back"),
     ],
 )
 def test_the_cause_comes_first_with_every_casualty(vmferry, words, scenario, cause, step):
@@ -71,7 +74,7 @@ def test_a_start_that_fails_everywhere_needs_no_history(vmferry, words):
     vm = VM("gitlab", VMState.STOPPED, history=(stop,))
     said = vmferry(*words, on=StillBackend(replace(WELL, vms=(vm,), failures=failures))).out
     first = next(line for line in said.splitlines() if "gitlab" in line)
-    assert "gitlab is DOWN for at least 1:30: start of gitlab failed on bravo: not qcow2" in first
+    assert "gitlab is DOWN for at least 90 s: start of gitlab failed on bravo: not qcow2" in first
     assert "also failed on alpha" in first and "vmferry cleanup gitlab" in said
 
 
@@ -149,7 +152,7 @@ def starting(for_s, lease="", **more):
 )
 def test_a_guest_is_down_while_its_start_waits(vmferry, words, lease, cause):
     first = vmferry(*words, on=starting(100, lease)).out.splitlines()[0]
-    assert f"gitlab is DOWN for at least 1:40: the start on alpha {cause}" in first
+    assert f"gitlab is DOWN for at least 100 s: the start on alpha {cause}" in first
 
 
 @pytest.mark.parametrize(("for_s", "runs", "down"), [(2, False, 0), (99, True, 0), (99, False, 1)])
@@ -168,3 +171,44 @@ def test_why_does_not_deny_a_start_that_is_under_way(vmferry):
 
 def is_starting(guest):
     return guest.activity is not None and guest.activity.stage is Stage.START
+
+
+@pytest.mark.parametrize("words", [("check",), ("status",), ("why", "web1")])
+@pytest.mark.parametrize(
+    ("scenario", "step"), [("stubborn", "vmferry abort web1"), ("no-probes", "setmaxdowntime")]
+)
+def test_a_coming_reboot_is_reported_first_with_what_prevents_it(vmferry, words, scenario, step):
+    lead = vmferry(*words, on=after(scenario, 25)).out.partition("\n\n")[0]
+    assert lead.removeprefix("CRITICAL - demo: ").startswith("REBOOT of web1 in")
+    assert step in lead and ("vmferry abort" in lead) == (scenario == "stubborn")
+
+
+def test_check_waits_for_libvirts_figures_of_a_migration(vmferry):
+    stalled = []
+
+    class Late(SimulatedBackend):
+        async def settled(self, **options):
+            cluster = await super().settled(**options)
+            if stalled:
+                return cluster
+            stalled.extend(cluster.migrations)
+            bare = Migration("web1", "alpha", "bravo", Phase.COPYING)
+            self._states.publish(replace(cluster, migrations=(bare,)))
+            asyncio.get_running_loop().call_soon(self._states.publish, cluster)
+            return self.cluster
+
+    backend = Late(4, 24, 1, 0, "stubborn")
+    backend.world.advance(25)
+    assert vmferry("check", "--quick", on=backend).code == 2
+
+
+def test_a_lost_quorum_has_advice_for_nodes_that_stay_dead(vmferry):
+    said = vmferry("status", on=after("quorum-loss", 80)).out
+    assert said.index("power of charlie and delta is off") < said.index("corosync-quorumtool -e 2")
+    plan = vmferry("confirm-fencing", "delta", "--dry-run", on=after("quorum-loss", 80)).out
+    assert "stay down until the cluster has quorum" in plan and "nothing moves" not in plan
+
+
+def test_an_offline_node_is_reported_with_its_fencing_and_the_next_step(vmferry):
+    lead = vmferry("status", on=after("stop-fails", 25)).out.partition("\n\n")[0]
+    assert "last fenced at" in lead and "`vmferry why alpha`" in lead

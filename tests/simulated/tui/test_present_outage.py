@@ -24,9 +24,20 @@ async def test_without_quorum_nothing_is_green_and_the_outage_is_counted_up(jour
     async with app.run_test(size=(300, 30)) as pilot:
         operator = Operator(app, pilot, backend)
         operator.step_s = 0.0
-        await operator.until_sees("no quorum without charlie and delta: 23 VMs down for 0:3")
+        await operator.until_sees("no quorum without charlie and delta: 23 VMs down for 3")
         await operator.until(lambda: not operator.controller.is_checking, "all is judged")
         assert "✔" not in operator.lines()[0]
         assert len(operator.controller.health_monitor.assessment.health.errors) == 1
         now += 60
-        await operator.until_sees("23 VMs down for 1:3")
+        await operator.until_sees("23 VMs down for 9")
+
+
+async def test_a_coming_reboot_has_no_green_failover_and_no_abort_that_is_refused(journal):
+    backend = SimulatedBackend(4, 8, 1, 0, "no-probes")
+    backend.world.advance(25)
+    async with at_the_app(backend, journal, size=(300, 30)) as operator:
+        await operator.until_sees("D Force", step_s=0)
+        await operator.until(lambda: not operator.controller.is_checking, "judged", step_s=0)
+        await operator.pilot.pause()
+        assert operator.lines()[0].count("✔") == 1, "only the quorum"
+        assert not operator.sees("a Abort")

@@ -17,7 +17,7 @@ from tui.cli.formats.plugin import Result, State, format_lines, summarize, worst
 from tui.cli.hooks import hook_errors
 from tui.cli.options import Command
 from tui.cli.output import say
-from tui.cli.present import WITHIN_S, look_up, with_moves
+from tui.cli.present import WITHIN_S, look_up, watch_migrations, with_moves
 from tui.cli.session import Session
 
 
@@ -75,7 +75,7 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
         gaps = [error.text for error in hook_errors(target.hooks)]
         async with asyncio.timeout_at(deadline) as connecting, session.connect(target) as backend:
             connecting.reschedule(None)
-            cluster = await backend.settled(within_s=timeout_s / 5)
+            cluster = await watch_migrations(backend, await backend.settled(within_s=timeout_s / 5))
             inputs = await look_up(backend, cluster, min(WITHIN_S, timeout_s / 5))
             try:
                 if not quick:

@@ -33,7 +33,7 @@ from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
 from tui.cli.options import Command
 from tui.cli.output import say
-from tui.cli.present import look_up
+from tui.cli.present import look_up, watch_migrations
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 
@@ -98,7 +98,7 @@ def _private(path: str, flags: int) -> int:
 
 async def _gather(backend: Backend, began: float) -> str:
     async with backend:
-        cluster = await backend.settled()
+        cluster = await watch_migrations(backend, await backend.settled())
         known = await look_up(backend, cluster)
         entries, explanations, missing = await _past(backend, began)
         material = Material(

@@ -23,7 +23,7 @@ from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
-from tui.cli.present import look_up, tell, with_moves
+from tui.cli.present import look_up, tell, watch_migrations, with_moves
 from tui.cli.runner.progress import progress_words
 from tui.cli.session import Session
 
@@ -80,7 +80,7 @@ def status(session: Session, moves: bool, as_json: bool) -> int:
 
 async def _query(backend: Backend, *, moves: bool) -> tuple[Cluster, HealthInputs]:
     async with backend:
-        cluster = await backend.settled()
+        cluster = await watch_migrations(backend, await backend.settled())
         known = await look_up(backend, cluster)
         return cluster, await with_moves(backend, known) if moves else known
 

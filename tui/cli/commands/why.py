@@ -42,7 +42,7 @@ from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.present import LOOKS_BACK_S, look_up, tell
+from tui.cli.present import LOOKS_BACK_S, look_up, tell, watch_migrations
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 
@@ -95,7 +95,7 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
     async with backend:
         record = backend.record if isinstance(backend, HasHistory) else None
         reasons = await _placement(backend, subject)
-        cluster = backend.cluster
+        cluster = await watch_migrations(backend, backend.cluster)
         health = judge_health(cluster, await look_up(backend, cluster))
         causes = health.causes(reasons.subject)
         errors = [cause for cause in causes if cause.grade is Grade.ERROR]

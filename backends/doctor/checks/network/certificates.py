@@ -58,6 +58,7 @@ from backends.model.impact import (
     Impact,
     Now,
 )
+from backends.model.replace import replace
 
 SOON = timedelta(days=30)
 _CHECK = "certificates"
@@ -115,9 +116,10 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
         return
     for node, output in outputs.items():
         if node not in stores:
-            yield unanswered(
+            unknown = unanswered(
                 Topic.LIBVIRT, _CHECK, node, "its certificates", output, MIGRATION_UNKNOWN
             )
+            yield replace(unknown, concerns=vms)
         else:
             yield from _judge_node(context, probe, node, stores)
 

@@ -1,0 +1,72 @@
+"""Find the running migrations that will not finish in time. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.moves.forecast import (
+    LONGEST_DOWNTIME_MS,
+    ForecastKind,
+    forecast_copy,
+    needed_downtime_ms,
+    reboots_in_s,
+)
+from backends.analysis.preconditions import unprotected
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.record import Life
+from backends.model.text import duration_text
+
+_SUSPECT_FROM_PASS = 3
+
+
+def judge_migrations(cluster: Cluster) -> Iterator[Problem]:
+    """Yield an error if a timeout is going to reboot a guest, and a warning if it is protected."""
+    for migration in cluster.migrations:
+        vm = cluster.vm(migration.vm)
+        if vm is not None and (found := _judge(cluster, vm, migration)) is not None:
+            grade, text = found
+            steps, fault = tuple(_advise(cluster, vm, migration)), f"migration of {vm.id}"
+            yield Problem(grade, ProblemKind.COPY, text, vm.id, fault=fault, steps=steps)
+
+
+def needs_watching(migration: Migration) -> bool:
+    """Return whether a forecast still lacks libvirt's figures, or a second pass to compare."""
+    if migration.phase is not Phase.COPYING or migration.preparation:
+        return False
+    is_undecided = migration.eta_s is None and not forecast_copy(migration).bad
+    return is_undecided and (migration.total_bytes is None or len(migration.pass_bytes) == 1)
+
+
+def _is_supervised(cluster: Cluster, vm: VM) -> bool:
+    """Return whether a running operation protects the migration, and will abort it in time."""
+    lives = {each.life for each in cluster.records if each.resource == vm.id}
+    return vm.migrate_to_on_fail == "block" and bool(lives & {Life.RUNNING, Life.NOT_ASKED})
+
+
+def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] | None:
+    forecast, left_s = forecast_copy(migration), reboots_in_s(vm, migration)
+    if vm.maintenance or _is_supervised(cluster, vm):  # it may be late
+        return (Grade.WARNING, forecast.text) if forecast.kind is ForecastKind.STALLED else None
+    reboot = f"REBOOT of {vm.id} in {duration_text(left_s)}"
+    if forecast.bad:
+        grade = Grade.WARNING if vm.migrate_to_on_fail == "block" else Grade.ERROR
+        return grade, forecast.text if left_s is None else f"{reboot}, because {forecast.text}"
+    passes = migration.iteration or 1
+    if left_s is not None and passes >= _SUSPECT_FROM_PASS and needs_watching(migration):
+        return Grade.WARNING, f"{reboot} unless its migration finishes, which is in pass {passes}"
+    return None
+
+
+def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
+    if (barred := unprotected(cluster, vm)) is None:
+        abort = shlex.join(("vmferry", "abort", vm.id))
+        yield Step("abort the migration, and the guest keeps running", abort, "a")
+        return
+    pause_ms = needed_downtime_ms(migration) or LONGEST_DOWNTIME_MS
+    allow = commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
+    yield Step(f"do not abort the migration, because {barred.option}")
+    text = f"on {migration.source}, let it finish with a pause of up to {pause_ms / 1000:g} s"
+    yield Step(text, shlex.join(allow.argv), "D")
