@@ -14,7 +14,7 @@ from backends.model.errors import VmferryError
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""
-_NOT_KNOWN = "not known which nodes the cluster can lose afterwards"
+_NOT_KNOWN = "not known which node failures the cluster would survive afterwards"
 
 
 async def audit_moves(

@@ -64,7 +64,7 @@ def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action
 
 def _why_lost(cluster: Cluster, vm: VM, loss: Loss, action: Action | None) -> str | None:
     if not loss.quorum:
-        return f"without {loss} the cluster has no quorum"
+        return f"without {loss} the cluster would have no quorum"
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
     if (node := cluster.node(vm.node or "")) is not None and node.maintenance:

@@ -63,7 +63,7 @@ async def ask_scheduler(
         raise Refused(f"the cluster state is outdated: {stale.reason}")
     survey = await survey_nodes(backend, cluster)
     losses, doubts = _losses(survey, 2 if pairs else 1), survey.doubts
-    outage = "it has no quorum" if cluster.quorum is False else None
+    outage = "the cluster has no quorum" if cluster.quorum is False else None
     if not losses:
         doubts = (*doubts, "what a failure would do: fewer than two nodes are up")
         return cluster, Audit((), doubts, outage=outage)

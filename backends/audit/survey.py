@@ -43,8 +43,8 @@ class Survey(Struct, frozen=True):
         survivors = [name for name in self.ids if name not in loss.nodes]
         if not loss.quorum:
             voteless = [name for name in survivors if self.ids[name] in self.votes.without_device]
-            why = f": the quorum device gives {all_of(voteless)} no vote" if voteless else ""
-            return f"without {loss} the cluster has no quorum{why}"
+            why = f", as the quorum device gives {all_of(voteless)} no vote" if voteless else ""
+            return f"without {loss} the cluster would have no quorum{why}"
         for name in survivors if self.votes.two_node else ():
             if name in self.sbd and (reason := self.sbd[name].why_reset_alone):
                 return f"without {loss} the watchdog resets {name}: {reason}"

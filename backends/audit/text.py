@@ -5,15 +5,17 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterator, Sequence
 
-from backends.model.audit import Audit, AuditChange, Barrier, Fate, LossReport, VMFate
-from backends.model.text import all_of
+from backends.model.audit import Audit, AuditChange, Barrier, LossReport, VMFate
+from backends.model.text import all_of, with_reason
 
-_WOULD = {
-    Fate.LOST: "would not come back",
-    Fate.NO_ROOM: "would not fit",
-    Fate.STOPPED: "would be stopped",
-}
 _DAYS_NAMED = 6
+
+
+def headline(audit: Audit, now: float) -> str:
+    """Return the result of the audit as a sentence."""
+    if reason := why_no_failover(audit, now):
+        return with_reason("failover is impossible", reason)
+    return f"the cluster {summary(audit, now)}"
 
 
 def summary(audit: Audit, now: float) -> str:
@@ -23,7 +25,7 @@ def summary(audit: Audit, now: float) -> str:
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     fatal = [report for report in single if not report.is_survived]
     if reason := why_no_failover(audit, now):
-        return f"cannot lose any node: {reason}"
+        return with_reason("has no failover", reason)
     if not fatal and audit.nodes_without_libvirt:
         nodes = all_of(audit.nodes_without_libvirt)
         return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
@@ -35,7 +37,7 @@ def summary(audit: Audit, now: float) -> str:
         loss = f"{first.vm} would lose {all_of(first.loses)}{more}"
         return f"would restart the VMs of a lost node, but {loss}"
     if not fatal:
-        return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
+        return f"can lose any node{'' if audit.is_memory_known else ', if there is enough memory'}"
     return f"cannot lose {_listed(fatal)}: {_worst(fatal[0], now)}"
 
 
@@ -83,11 +85,11 @@ def _listed(reports: Sequence[LossReport]) -> str:
 
 def _worst(report: LossReport, now: float) -> str:
     if report.collapse is not None or not report.loss.quorum:
-        return report.collapse or f"without {report.loss} the cluster has no quorum"
+        return report.collapse or f"without {report.loss} the cluster would have no quorum"
     first, *others = report.down
     names = f"{first.vm} and {len(others)} more" if others else first.vm
     why = "; ".join(reasons(first, now))
-    return f"{names} {_WOULD[first.fate]}{f' ({why})' if why else ''}"
+    return f"{names} {first.fate.conditional}{f' ({why})' if why else ''}"
 
 
 def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
@@ -101,9 +103,9 @@ def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
 def describe_costs(fate: VMFate) -> Iterator[str]:
     """Yield what a failover costs a VM besides its reboot, as phrases that follow its name."""
     if fate.loses:
-        yield f"loses {all_of(fate.loses)}"
+        yield f"would lose {all_of(fate.loses)}"
     if fate.failed_start:
-        yield f"starts only after a failed attempt ({fate.failed_start})"
+        yield f"would start only after a failed attempt ({fate.failed_start})"
 
 
 def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
@@ -118,8 +120,10 @@ def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
     others = [each for each in barriers if each.constraint is None]
     for each in others:
         everywhere = {other.node for other in others if other.reason == each.reason} == nodes
-        is_of_node = each.reason.startswith("it is ")
-        yield each.reason if everywhere and not is_of_node else f"{each.node}: {each.reason}"
+        if each.reason.startswith("it is "):
+            yield each.node + each.reason.removeprefix("it")
+        else:
+            yield each.reason if everywhere else f"on {each.node}, {each.reason}"
 
 
 def _author(barrier: Barrier, now: float) -> str:

@@ -49,6 +49,18 @@ class Fate(StrEnum):
     """It ran on another node."""
 
     @property
+    def conditional(self) -> str:
+        """Return the phrase that follows the VM's name in a hypothesis. JSON has the value."""
+        return {
+            Fate.STARTED: "would start elsewhere",
+            Fate.LOST: "would not come back",
+            Fate.NO_ROOM: "would not fit",
+            Fate.STOPPED: "would be stopped",
+            Fate.RESTARTED: "would be restarted",
+            Fate.MOVED: "would migrate live",
+        }[self]
+
+    @property
     def is_bad(self) -> bool:
         """Whether the VM runs nowhere afterwards, or where its memory does not fit."""
         return self in (Fate.LOST, Fate.NO_ROOM, Fate.STOPPED)

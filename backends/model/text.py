@@ -5,6 +5,7 @@ Unknown numbers are shown as `UNKNOWN`.
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterable, Sequence
 
@@ -12,6 +13,7 @@ UNKNOWN = "–"
 _BINARY = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
 MOST = 6
+_QUOTED = re.compile(r'"[^"]*"|`[^`]*`')
 
 
 def percent_of(part: float | None, whole: float | None) -> float | None:
@@ -111,6 +113,20 @@ def moment_text(moment: float | None, now: float, *, precise: bool = False) -> s
 
 def _three_digits(value: float) -> str:
     return f"{value:.1f}".removesuffix(".0") if abs(value) < 9.95 else f"{value:.0f}"
+
+
+def count_colons(text: str) -> int:
+    """Count the colons that join clauses. Those in times, URIs and quotations do not count."""
+    return _QUOTED.sub("", text).count(": ")
+
+
+def with_reason(statement: str, reason: str | None) -> str:
+    """Append the reason after a colon, or in parentheses if either already has a colon."""
+    if not reason:
+        return statement
+    if count_colons(statement) or count_colons(reason):
+        return f"{statement} ({reason})"
+    return f"{statement}: {reason}"
 
 
 def all_of(names: Iterable[str]) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from backends.audit.text import describe_costs, reasons
 from backends.model.audit import Audit, Fate, LossReport, VMFate
-from backends.model.text import some_of
+from backends.model.text import some_of, with_reason
 from widgets.base.marks import Tone
 from widgets.base.table import Cell, KeyedTable, Row
 
@@ -72,10 +72,10 @@ def _rows(report: LossReport, now: float) -> Iterator[tuple[str | None, Row]]:
 def _of_vm(without: str, fate: VMFate, now: float) -> Row:
     why = "; ".join((*reasons(fate, now), *describe_costs(fate)))
     if fate.fails_first:
-        what = f"starts only after failing on {fate.target}"
+        what = f"would start only after failing on {fate.target}"
         return _row(without, Tone.WARN, fate.vm, fate.node, what, why)
     where = f" ({fate.target})" if fate.target is not None else ""
-    what = f"{fate.fate.value}{where}"
+    what = f"{fate.fate.conditional}{where}"
     tone = _TONES.get(fate.fate, Tone.BAD)
     return _row(
         without, Tone.WARN if why and tone is Tone.OK else tone, fate.vm, fate.node, what, why
@@ -91,5 +91,5 @@ def _row(
         Cell(glyph, tone),
         Cell(vm),
         Cell(node, Tone.MUTED),
-        Cell(f"{what}: {why}" if why else what, tone),
+        Cell(with_reason(what, why), tone),
     )

@@ -1,5 +1,6 @@
 """On real Ceph, verdict, audit and `check` agree with what happens to a writing guest."""
 
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -66,7 +67,7 @@ def test_with_a_monitor_down_a_second_one_cannot_be_lost(site):
     with site.fault(faults.monitor_down("charlie")):
         site.record("ceph", "monitor-down")
         assert_check(site, WARNING, "mons down")
-        assert "cannot lose" in site.vmferry("audit").stdout
+        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
         with site.fault(Fault("bravo", "end ceph-mon", "systemctl start ceph-mon")):
             site.sh("alpha", "retry sh -c '! timeout 5 ceph health'")  # until the lease has ended
             assert_check(site, CRITICAL, "no quorum")
@@ -77,7 +78,7 @@ def test_with_an_osd_down_the_loss_of_a_second_freezes_the_guest(site):
         site.sh("alpha", "retry sh -c 'ceph pg stat | grep undersized | grep -Eqv \"clean|peer\"'")
         site.record("ceph", "osd-down")
         assert_check(site, WARNING, "1 osds down")
-        assert "cannot lose" in site.vmferry("audit").stdout
+        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
         assert is_live(site, "charlie") and site.migrates(VM, "charlie")
         with site.fault(faults.osd_down("bravo")):
             site.record("ceph", "two-osds-down")

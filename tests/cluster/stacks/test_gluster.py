@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from lab import faults
@@ -76,7 +78,7 @@ def test_a_lost_brick_is_a_warning_until_the_advice_is_pasted(site):
         site.record("gluster", "brick-down")
         check = site.vmferry("check")
         assert check.returncode == 1 and "has lost redundancy" in check.stdout
-        assert "cannot lose" in site.vmferry("audit").stdout
+        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
         site.paste(site.problems("storage"))
         site.sh("alpha", "retry gluster_is_healthy")
 

@@ -85,8 +85,8 @@ def test_a_healthy_cluster_may_lose_any_node(vmferry: Vmferry) -> None:
     assert (ended.code, ended.err) == (0, "")
     first, *rest = ended.out.splitlines()
     assert first == "the cluster can lose any node"
-    assert [line.partition(":")[0] for line in rest] == [
-        *("without alpha", "without bravo", "without charlie", "fencing never seen"),
+    assert [line.partition(",")[0] for line in rest] == [
+        *("if alpha failed", "if bravo failed", "if charlie failed", "no fencing of alpha"),
     ]
 
 
@@ -98,7 +98,7 @@ def test_without_quorum_no_loss_is_survived(vmferry: Vmferry) -> None:
 
     ended = vmferry("audit", on=dead())
     assert ended.code == 1
-    assert ended.out.startswith("the cluster cannot lose any node: it has no quorum\n")
+    assert ended.out.startswith("failover is impossible: the cluster has no quorum\n")
     document = msgspec.json.decode(vmferry("audit", "--json", on=dead()).out, type=AuditSchema)
     assert document.outage and not document.survives
     assert not any(loss.survived for loss in document.losses)
@@ -119,7 +119,7 @@ def test_pairs_are_simulated_on_demand(vmferry: Vmferry) -> None:
     assert ended.code == 1
     lines = ended.out.splitlines()
     assert lines[0] == "the cluster can lose any node"
-    assert "without alpha and bravo: no quorum, 12 VMs are down" in lines
+    assert "if alpha and bravo failed, quorum would be lost and 12 VMs would stop" in lines
 
 
 def test_json_is_as_it_is_written_down(vmferry: Vmferry) -> None:
@@ -172,7 +172,7 @@ def test_an_evacuation_warns_which_node_must_not_fail_meanwhile(vmferry: Vmferry
     backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", "charlie"))
     said = vmferry("evacuate", "alpha", "--dry-run", "--allow-reboot", on=backend).out
     assert "warning: with alpha in standby the cluster cannot lose bravo" in said
-    assert "(banned from charlie; alpha: it is in standby)" in said
+    assert "(banned from charlie; alpha is in standby)" in said
 
 
 async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:

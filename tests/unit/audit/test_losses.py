@@ -76,7 +76,7 @@ def test_memory_that_is_not_known_is_said_to_be() -> None:
     audit = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, [MOVE]),)))
     assert audit.is_survived
     assert audit.doubts == ("whether the VMs would fit into the memory of bravo",)
-    assert summary(audit, NOON) == "can lose any node, if the memory suffices"
+    assert summary(audit, NOON) == "can lose any node, if there is enough memory"
 
 
 def test_a_vm_that_is_restarted_elsewhere_takes_its_memory_along() -> None:
@@ -175,7 +175,7 @@ def test_the_summary_names_the_nodes_that_may_not_fail_and_why() -> None:
     assert said.startswith("cannot lose bravo: db1 and 1 more would not")
     split = LossReport(Loss(("alpha",), quorum=False), (lost("db1"),))
     said = summary(Audit((split, fine)), NOON)
-    assert said == "cannot lose alpha: without alpha the cluster has no quorum"
+    assert said == "cannot lose alpha: without alpha the cluster would have no quorum"
 
 
 def test_a_node_without_libvirt_is_named_though_every_vm_comes_back() -> None:
@@ -192,8 +192,8 @@ def test_a_reason_that_holds_everywhere_is_said_once() -> None:
     barriers = [Barrier(node, "it needs api") for node in ("alpha", "charlie")]
     assert reasons(lost("db1", *barriers), NOON) == ("it needs api",)
     assert reasons(lost("db1", barriers[0], Barrier("charlie", "it is in standby")), NOON) == (
-        "alpha: it needs api",
-        "charlie: it is in standby",
+        "on alpha, it needs api",
+        "charlie is in standby",
     )
     assert reasons(lost("db1", reason="it is unmanaged"), NOON) == ("it is unmanaged",)
 

@@ -10,12 +10,12 @@ import click
 
 from backends.audit.run import audit as ask
 from backends.audit.run import with_authors
-from backends.audit.text import describe_costs, reasons, summary
+from backends.audit.text import describe_costs, headline, reasons
 from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
-from backends.model.text import moment_text
+from backends.model.text import all_of, any_of, moment_text
 from backends.operations.fence_test import last_fencings
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
@@ -63,23 +63,21 @@ async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, str
 
 def _show_fencings(fenced: Fencings, now: float) -> None:
     """When the power of each node was last cut by a fence device."""
-    proven = [f"{node} {moment_text(at, now)}" for node, at in fenced.items() if at is not None]
-    unproven = [node for node, at in fenced.items() if at is None]
-    words = [f"fencing proven: {', '.join(proven)}"] if proven else []
-    if unproven:
-        never = "never seen" if proven else "fencing never seen"
-        words.append(f"{never}: {', '.join(unproven)} (`vmferry fence-test`)")
+    proven = [f"{node} ({moment_text(at, now)})" for node, at in fenced.items() if at is not None]
+    words = [f"fencing has worked for {all_of(proven)}"] if proven else []
+    if unproven := [node for node, at in fenced.items() if at is None]:
+        words.append(f"no fencing of {any_of(unproven)} is on record: try `vmferry fence-test`")
     say("; ".join(words), Tone.QUIET)
 
 
 def _show(found: Audit, now: float) -> None:
     survived = all(report.is_survived for report in found.reports if len(report.loss.nodes) == 1)
     well = Tone.WARNING if found.has_reservations else Tone.GOOD
-    say(f"the cluster {summary(found, now)}", well if survived and found.reports else Tone.BAD)
+    say(headline(found, now), well if survived and found.reports else Tone.BAD)
     for report in found.reports:
         _show_loss(report, now)
     for caveat in found.caveats:
-        if caveat not in summary(found, now):
+        if caveat not in headline(found, now):
             say(f"! {caveat}", Tone.WARNING)
     for doubt in found.doubts:
         say(f"! not known: {doubt}", Tone.WARNING)
@@ -90,26 +88,26 @@ def _show_loss(report: LossReport, now: float) -> None:
         return
     if not report.loss.quorum:
         count = len(report.down)
-        what = f"{count} VM{'s are' if count != 1 else ' is'} down"
-        say(f"without {report.loss}: no quorum, {what}", Tone.BAD if count else Tone.GOOD)
+        what = f"quorum would be lost and {count} VM{'s' * (count != 1)} would stop"
+        say(f"if {report.loss} failed, {what}", Tone.BAD if count else Tone.GOOD)
         return
     tone = Tone.GOOD if report.is_survived else Tone.BAD
-    say(f"without {report.loss}: {_counted(report)}", tone)
+    say(f"if {report.loss} failed, {_counted(report)}", tone)
     for each in report.vms:
         if each.fate.is_bad:
             why = "; ".join(reasons(each, now))
-            say(f"  {each.vm} {each.fate.value}{f': {why}' if why else ''}", Tone.BAD)
+            say(f"  {each.vm} {each.fate.conditional}{f': {why}' if why else ''}", Tone.BAD)
         elif each.fate is not Fate.STARTED:
-            say(f"  {each.vm} on {each.node} {each.fate.value}", Tone.WARNING)
+            say(f"  {each.vm} on {each.node} {each.fate.conditional}", Tone.WARNING)
         for cost in describe_costs(each):
             say(f"  {each.vm} {cost}", Tone.WARNING)
 
 
 def _counted(report: LossReport) -> str:
-    """Such as `5 VMs are started on alpha (3) and charlie (2)`."""
+    """Return a phrase such as `5 VMs would restart on alpha (3) and charlie (2)`."""
     targets = Counter(each.target for each in report.vms if each.fate is Fate.STARTED)
     if not targets:
-        return "no VM is started elsewhere"
-    places = ", ".join(f"{node} ({count})" for node, count in sorted(targets.items(), key=str))
+        return "no VM would restart elsewhere"
+    places = all_of(f"{node} ({count})" for node, count in sorted(targets.items(), key=str))
     count = targets.total()
-    return f"{count} VM{'s are' if count > 1 else ' is'} started elsewhere: {places}"
+    return f"{count} VM{'s' * (count > 1)} would restart on {places}"
