@@ -23,6 +23,15 @@ class Fate(StrEnum):
     LIVE = "live"
     STARTS = "starts"
 
+    @property
+    def stops_guest(self) -> bool:
+        return self in (Fate.STOPS, Fate.RESTARTS)
+
+    @property
+    def is_routine(self) -> bool:
+        """Return whether the VM does what was asked for, and comes to no harm."""
+        return self in (Fate.BUSY, Fate.LIVE, Fate.STARTS)
+
 
 class Row(Struct, frozen=True):
     vm: str
@@ -32,6 +41,10 @@ class Row(Struct, frozen=True):
     why: str = ""
     is_fixable: bool = False
     """Whether one of the doctor's fixes would let it migrate live."""
+
+    @property
+    def changes_node(self) -> bool:
+        return self.source is not None and self.target not in (None, self.source)
 
 
 class NodeRow(Struct, frozen=True):
@@ -51,6 +64,10 @@ class Memory(Struct, frozen=True):
     added: int | None
     """What arrives, less what leaves."""
     huge_pages: bool = False
+
+    @property
+    def free_after(self) -> int | None:
+        return None if self.free is None or self.added is None else self.free - self.added
 
     @property
     def shortage(self) -> int:

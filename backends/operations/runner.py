@@ -92,6 +92,8 @@ def require_possible(proposal: AnyProposal) -> None:
 def _require_consent(proposal: AnyProposal, consent: Consent) -> None:
     if missing := [vm for vm in proposal.stopped if vm not in consent.stopped]:
         raise Refused(f"the stop of {all_of(missing)} was not confirmed")
+    if missing := [node for node in proposal.overfilled if node not in consent.overfilled]:
+        raise Refused(f"overfilling {all_of(missing)} was not confirmed")
     require_accepted(proposal.losses, consent.losses)
     if proposal.needs_unchecked and not consent.unchecked:
         raise Refused(f"not checked, and not confirmed: {'; '.join(proposal.not_checked)}")

@@ -5,11 +5,11 @@ from __future__ import annotations
 from backends.model.cluster import Cluster
 from backends.operations.move.balance import propose_balance
 from tui.action import ActionSpec, Scope
+from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Confirmation,
     plain,
 )
-from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -37,11 +37,13 @@ class BalanceAction:
         return self._queue.objection()
 
     def begin(self, chosen: Selection) -> None:
+        editor = PlanEditor(self._runner)
+
         async def make(_variant: int) -> Confirmation:
             self._queue.require_free()
-            proposal = await propose_balance(self._runner.context)
+            proposal = await propose_balance(editor.context)
             if proposal is None:
                 return Confirmation((plain("No live move would balance the nodes better."),))
-            return proposal_dialog(proposal, self._queue.enqueue)
+            return editor.dialog(proposal, self._queue.enqueue)
 
         self._runner.propose("Balance the nodes", make)

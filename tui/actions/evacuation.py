@@ -14,17 +14,17 @@ from backends.operations.evacuation.plan import objection
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import (
     EvacuationPlan,
-    EvacuationWay,
     on_node,
 )
 from tui.action import ActionSpec, Scope
 from tui.actions.move import protection_switch
+from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Choices,
     Confirmation,
     refused,
 )
-from tui.dialogs.proposal import proposal_dialog
+from tui.session.doctor import DoctorService
 from tui.session.queue import QueueService
 from tui.session.runner import NO_NODE, ActionRunner, running_action
 from widgets.base.selection import Selection
@@ -40,7 +40,8 @@ EVACUATE = ActionSpec(
 
 
 class EvacuateAction:
-    def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
+    def __init__(self, runner: ActionRunner, queue: QueueService, doctor: DoctorService) -> None:
+        self._doctor = doctor
         self._runner = runner
         self._queue = queue
 
@@ -54,26 +55,25 @@ class EvacuateAction:
     def begin(self, chosen: Selection) -> None:
         node = self._runner.node_or_warn(chosen)
         if node is not None:
-            self._runner.propose(f"Evacuate {node}", partial(self._make, node, Choices()))
+            editor = PlanEditor(self._runner, self._doctor.examine)
+            self._runner.propose(f"Evacuate {node}", partial(self._make, node, editor, Choices()))
 
     def _why_not(self, node: str) -> str | None:
         return objection(self._runner.backend.cluster, node) or self._queue.objection(alone=True)
 
-    async def _make(self, node: str, choices: Choices, _variant: int) -> Confirmation:
+    async def _make(
+        self, node: str, editor: PlanEditor, choices: Choices, _variant: int
+    ) -> Confirmation:
         if reason := self._why_not(node):
             return refused(reason)
-        context, protect = self._runner.context, "protect" in choices
-        way = EvacuationWay.STANDBY if "standby" in choices else EvacuationWay.VM_BY_VM
+        context, protect = editor.context, "protect" in choices
         proposal = await propose_evacuation(
-            context, node, way, protect=protect, on_queue=self._queue.watch
+            context, node, protect=protect, on_queue=self._queue.watch
         )
         is_protected = {move.vm for move in proposal.plan.moves} <= {*proposal.safeguards.protected}
         vms = on_node(context.backend.cluster, node)
-        switches = (
-            choices.switch("standby", "e", "every VM at once, by standby"),
-            *protection_switch(choices, vms, is_protected=is_protected),
-        )
-        return proposal_dialog(proposal, self._evacuate, switches)
+        switches = protection_switch(choices, vms, is_protected=is_protected)
+        return editor.dialog(proposal, self._evacuate, switches)
 
     def _evacuate(self, proposal: Proposal[EvacuationPlan]) -> None:
         if reason := self._queue.objection(alone=True):

@@ -1,26 +1,42 @@
-"""Keeps the operator's edits of a plan for as long as its dialog is open."""
+"""Edits a plan while its dialog is open: leaves VMs out, sends one elsewhere, or fixes one."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 
-from backends.model.overview import NO_EDITS
+from textual.widgets.option_list import Option
+
+from backends.analysis.moves.verdict import free_memory_bytes
+from backends.model.overview import NO_EDITS, Editable, PlanEdits
+from backends.model.plan import VerdictKind
 from backends.model.replace import replace
-from backends.operations.core.proposal import Context, P, Proposal
-from tui.dialogs.content import Confirmation, Switch
+from backends.model.text import bytes_text
+from backends.operations.core.completion import advise
+from backends.operations.core.proposal import AnyProposal, Context, P, Proposal
+from backends.operations.core.steps import require_vm
+from backends.operations.fixes.fit import propose_fit
+from tui.dialogs.content import Confirmation, RowAction, Switch, Then, refused, verdict_line
 from tui.dialogs.proposal import proposal_dialog
+from tui.dialogs.target import TargetDialog
 from tui.session.runner import ActionRunner
+from widgets.base.content import styled
 
 
 class PlanEditor:
-    def __init__(self, runner: ActionRunner) -> None:
+    """One for each dialog. `on_fixed` is called when a VM has been fixed."""
+
+    def __init__(self, runner: ActionRunner, on_fixed: Then = lambda: None) -> None:
         self._runner = runner
+        self._on_fixed = on_fixed
         self._edits = NO_EDITS
+        self._has_fixed = False
 
     @property
     def context(self) -> Context:
-        """Return the context to plan with."""
-        return replace(self._runner.context, edits=self._edits)
+        """Return the context to plan with. A fix outdates the session's findings."""
+        context = replace(self._runner.context, edits=self._edits)
+        return replace(context, report=None, audit=None) if self._has_fixed else context
 
     def dialog(
         self,
@@ -29,4 +45,70 @@ class PlanEditor:
         switches: Iterable[Switch] = (),
     ) -> Confirmation:
         """Return the content of a dialog in which the plan can be edited."""
-        return proposal_dialog(proposal, start, switches)
+        dialog = proposal_dialog(proposal, start, switches)
+        return replace(dialog, row_actions=partial(self._list_actions, proposal))
+
+    def _list_actions(self, proposal: AnyProposal, vms: Sequence[str]) -> Iterator[RowAction]:
+        """Yield what can be done while these VMs are selected."""
+        if Editable.LEAVE_OUT in proposal.editable:
+            is_out = bool(vms) and self._edits.left_out.issuperset(vms)
+            toggle = partial(self._leave_out, vms, not is_out)
+            yield RowAction("x", "Include" if is_out else "Leave out", toggle if vms else None)
+        if Editable.TARGET in proposal.editable:
+            ask = partial(self._ask_target, proposal, vms[0]) if len(vms) == 1 else None
+            yield RowAction("t", "Target", ask)
+        if proposal.fixable and not self._runner.read_only:
+            vm = next((each for each in vms if each in proposal.fixable), proposal.fixable[0])
+            yield RowAction("f", f"Fix {vm}", partial(self._fix, vm))
+
+    def _leave_out(self, vms: Sequence[str], is_out: bool, replan: Then) -> None:
+        before = self._edits.left_out
+        self._edits = PlanEdits(
+            before.union(vms) if is_out else before.difference(vms),
+            {vm: node for vm, node in self._edits.targets.items() if vm not in vms},
+        )
+        replan()
+
+    def _ask_target(self, proposal: AnyProposal, vm: str, replan: Then) -> None:
+        def choose(node: str | None) -> None:
+            targets = {**self._edits.targets, vm: node}
+            chosen = {name: target for name, target in targets.items() if target}
+            self._edits = PlanEdits(self._edits.left_out - {vm}, chosen)
+            replan()
+
+        options = partial(_list_targets, proposal, vm)
+        self._runner.ui.open(TargetDialog(f"Target of {vm}", options, choose))
+
+    def _fix(self, vm: str, replan: Then) -> None:
+        def fixed() -> None:
+            self._has_fixed = True
+            self._on_fixed()
+            replan()
+
+        async def make(_variant: int) -> Confirmation:
+            if running := self._runner.under_way:
+                return refused(f"vmferry is still {running[0].what}")
+            proposal = await propose_fit(replace(self.context, edits=NO_EDITS), vm)
+            return proposal_dialog(proposal, partial(self._runner.start, then=fixed))
+
+        self._runner.propose(f"Fix {vm}", make)
+
+
+async def _list_targets(proposal: AnyProposal, name: str) -> list[Option]:
+    """List the other nodes, each with its free memory and the verdict on a move there."""
+    backend = proposal.context.backend
+    vm = require_vm(backend.cluster, name)
+    nodes = [node for node in backend.cluster.nodes if node.name != vm.node]
+    verdicts = (await backend.preview_separately([name], [node.name for node in nodes]))[name]
+    width = max((len(node.name) for node in nodes), default=0)
+    options = [Option("As first proposed")]
+    for node in nodes:
+        verdict = advise(proposal.context, verdicts[node.name])
+        free = node.free_huge_pages_bytes if vm.on_huge_pages else free_memory_bytes(node)
+        text = styled(f"{node.name:<{width}}  {bytes_text(free):>8} free now  ")
+        text += verdict_line(verdict.kind).text
+        is_refused = verdict.kind is VerdictKind.REFUSED
+        if is_refused:
+            text += styled(f"  {'; '.join(verdict.reasons)}")
+        options.append(Option(text, node.name, disabled=is_refused))
+    return options

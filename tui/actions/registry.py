@@ -42,7 +42,7 @@ def change_action(offered: OfferedChange, given: Services) -> Action:
 
 ACTIONS = (
     Registration(ABORT, lambda g: RescueAction(g.runner, g.queue, abort_or_recover)),
-    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, g.queue)),
+    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, g.queue, g.doctor)),
     Registration(GUARD, lambda g: RescueAction(g.runner, g.queue, lambda _vm: RescueMode.GUARD)),
     Registration(DOWNTIME, lambda g: FinishAction(g.runner, g.queue)),
     Registration(SPEED, lambda g: SpeedAction(g.runner)),

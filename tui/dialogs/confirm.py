@@ -27,9 +27,12 @@ from tui.dialogs.content import (
     READ_ONLY,
     Answer,
     Confirmation,
+    Figure,
     Line,
     Make,
+    RowAction,
     Switch,
+    Table,
     Then,
     plain,
     point,
@@ -37,6 +40,7 @@ from tui.dialogs.content import (
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.modal import Modal
 from tui.dialogs.notice import RENEWED_EVERY_S, error_content
+from tui.dialogs.plan_table import PlanTable, TableState
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 from widgets.base.text import escape_control
@@ -45,6 +49,7 @@ _CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it aga
 _TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
 _MOST_CHANGES = 3
 _SPARE_CELLS = 6
+_EDIT_KEYS = "xtf"
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
 )
@@ -72,6 +77,17 @@ class _Checkbox(Static, can_focus=True):
 
     def key_space(self) -> None:
         self._turn()
+
+
+class _Link(Static):
+    """A key and its label, which can also be clicked."""
+
+    def __init__(self, act: Callable[[], None], key: str) -> None:
+        super().__init__(name=key)
+        self._act = act
+
+    def on_click(self) -> None:
+        self._act()
 
 
 class ConfirmDialog(Modal[Then]):
@@ -103,6 +119,7 @@ class ConfirmDialog(Modal[Then]):
     @dataclass
     class Made(Message):
         proposal: Confirmation
+        request: int
 
     @dataclass
     class Failed(Message):
@@ -124,10 +141,13 @@ class ConfirmDialog(Modal[Then]):
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
         self._variant = 0
+        self._requests = 0
+        """How often the operator has asked for another plan."""
         self._shows_details = read_only
         self._is_outdated = False
         """Whether another variant was chosen, and is not shown yet."""
         self._answered: tuple[Line, ...] = ()
+        self._table_state = TableState()
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
@@ -137,6 +157,9 @@ class ConfirmDialog(Modal[Then]):
                     yield Static("Asking the cluster's scheduler what would happen …")
                 yield Vertical(id="answered")
             with Vertical(id="foot"):
+                with Horizontal(id="edits"):
+                    yield Static(id="arrows")
+                    yield from (_Link(partial(self._edit, key), key) for key in _EDIT_KEYS)
                 yield Vertical(id="switches")
                 yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
                 yield Static(id="hint")
@@ -151,7 +174,9 @@ class ConfirmDialog(Modal[Then]):
                     yield Button("Cancel", id="cancel")
 
     def on_mount(self) -> None:
-        for part in self.query("#switches, #early, #hint, #field, #word, #confirm, #option"):
+        for part in self.query(
+            "#edits, #switches, #early, #hint, #field, #word, #confirm, #option"
+        ):
             part.display = False
         self.query_one("#details").display = False
         self._make()
@@ -163,7 +188,7 @@ class ConfirmDialog(Modal[Then]):
         instead = proposal.replacement() if proposal and proposal.replacement else None
         if instead is not None:
             self._proposal = None
-            self.post_message(self.Made(instead))
+            self.post_message(self.Made(instead, self._requests))
         return instead is not None
 
     @work(group="proposal", exclusive=True, exit_on_error=False)
@@ -173,7 +198,7 @@ class ConfirmDialog(Modal[Then]):
         except VmferryError as error:
             self.post_message(self.Failed(error))
         else:
-            self.post_message(self.Made(proposal))
+            self.post_message(self.Made(proposal, self._requests))
 
     def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
         report_worker_error(self.app, event)
@@ -195,11 +220,12 @@ class ConfirmDialog(Modal[Then]):
             lines[:0] = [plain(_READ_ONLY, Tone.WARN), plain("")]
         await self._fill(lines)
         await self._offer(event.proposal)
-        self._is_outdated = False
+        self._is_outdated = event.request != self._requests
+        self._show_edits()
 
     @on(Failed)
     async def _failed(self, event: Failed) -> None:
-        self._proposal = None
+        self._proposal, self._is_outdated = None, False
         self.add_class("-bad")
         await self._fill([Line(error_content(event.error))])
         await self._offer(Confirmation(()))
@@ -207,7 +233,17 @@ class ConfirmDialog(Modal[Then]):
     async def _fill(self, lines: list[Line]) -> None:
         self._answered = ()
         await self.query_one("#answered").remove_children()
-        await _refill(self.query_one("#lines"), lines)
+        await self._refill(self.query_one("#lines"), lines)
+
+    async def _refill(self, place: Widget, lines: Iterable[Line]) -> None:
+        async with place.batch():
+            await place.remove_children()
+            await place.mount_all(
+                PlanTable(line.rows, self._table_state)
+                if isinstance(line, Table)
+                else line.widget()
+                for line in lines
+            )
 
     async def _offer(self, proposal: Confirmation) -> None:
         """Show the buttons and the input line that this proposal needs."""
@@ -273,6 +309,9 @@ class ConfirmDialog(Modal[Then]):
         confirm.disabled = answer is None
         proposal = self._proposal
         offered = (proposal.typed or proposal.enter) if proposal is not None else None
+        typed = self.query_one("#word", Input).value.strip()
+        if proposal is not None and not any(word.startswith(typed) for word in proposal.words):
+            offered = proposal.enter or offered  # a stray key does not show another plan
         shown = answer or offered
         if shown is not None:
             confirm.label = shown.label
@@ -283,11 +322,45 @@ class ConfirmDialog(Modal[Then]):
         lines += details if self._shows_details else ()
         if lines != self._answered:
             self._answered = lines
-            await _refill(self.query_one("#answered"), lines)
+            await self._refill(self.query_one("#answered"), lines)
+        self._show_edits()
+
+    def _row_actions(self) -> dict[str, RowAction]:
+        proposal, table = self._proposal, self.query_one_optional(PlanTable)
+        if proposal is None or proposal.row_actions is None:
+            return {}
+        return {each.key: each for each in proposal.row_actions(table.selected if table else ())}
+
+    @on(PlanTable.Moved)
+    def _show_edits(self) -> None:
+        """Show the keys of the table, and the edits that suit its selection."""
+        actions, has_table = self._row_actions(), bool(self.query(PlanTable))
+        self.query_one("#edits").display = has_table or bool(actions)
+        arrows = self.query_one("#arrows", Static)
+        arrows.display = has_table
+        keys = _describe_key("↑↓", "Select  ") + _describe_key("←→", "Fold")
+        arrows.update(styled("Planning again …  ", Tone.WARN) if self._is_outdated else keys)
+        for link in self.query(_Link):
+            action = actions.get(link.name or "")
+            link.display = action is not None
+            if action is not None:
+                text = _describe_key(self._key_label(action.key), action.label)
+                link.update(text if action.act else styled(text.plain, Tone.MUTED))
+
+    def _edit(self, key: str) -> None:
+        """Edit the plan. If the selection does not suit that, move the cursor towards a VM."""
+        action, table = self._row_actions().get(key), self.query_one_optional(PlanTable)
+        if action is not None and action.act is not None:
+            action.act(self._make_another)
+        elif table is not None:
+            table.enter_group()
 
     @on(Input.Changed, "#word")
-    async def _typed(self) -> None:
+    async def _typed(self, event: Input.Changed) -> None:
+        before = self._answered
         await self._show_answer()
+        if event.value and self._answered != before:  # the harm of the other plan is at its top
+            self.query_one(VerticalScroll).scroll_home(animate=False)
 
     @on(Button.Pressed, "#details")
     async def action_details(self) -> None:
@@ -305,6 +378,8 @@ class ConfirmDialog(Modal[Then]):
             if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
                 self._turn(number)
                 return True
+        if self._take_table_key(key.key):
+            return True
         if key.key == "ctrl+d":
             self.call_later(self.action_details)
             return True
@@ -317,6 +392,17 @@ class ConfirmDialog(Modal[Then]):
         if is_early := is_new or (self.focused is None and self._proposal is None):
             self.query_one("#early").display = True
         return is_early
+
+    def _take_table_key(self, key: str) -> bool:
+        for letter in self._row_actions():
+            if key in (f"ctrl+{letter}", self._key_label(letter)):
+                self._edit(letter)
+                return True
+        table = self.query_one_optional(PlanTable)
+        if table is not None and key in ("left", "right"):
+            table.fold(is_open=key == "right")
+            return True
+        return False
 
     def on_key(self, event: Key) -> None:
         """If a word has to be typed, letters go to the input line, wherever the focus is."""
@@ -362,7 +448,7 @@ class ConfirmDialog(Modal[Then]):
         if proposal and proposal.lists_variants and 0 <= self._variant + lines < proposal.variants:
             self._variant += lines
             self._make_another()
-        else:
+        elif (table := self.query_one_optional(PlanTable)) is None or not table.step(lines):
             super().action_scroll(lines)
 
     def _turn(self, number: int) -> None:
@@ -370,9 +456,17 @@ class ConfirmDialog(Modal[Then]):
         self._make_another()
 
     def _make_another(self) -> None:
+        if not self.is_attached:  # a fix may end after the dialog was closed
+            return
         self._is_outdated, self._pending = True, None
+        self._requests += 1
+        self._show_edits()
         self.query_one(VerticalScroll).scroll_home(animate=False)
         self._make()
+
+
+def _describe_key(key: str, label: str) -> Content:
+    return styled(key, Tone.ACCENT).stylize("bold") + styled(f" {label}")
 
 
 def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Line]:
@@ -387,10 +481,9 @@ def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Li
 def _texts(proposal: Confirmation) -> list[str]:
     answer = proposal.typed or proposal.enter
     lines = (*proposal.lines, *(answer.lines if answer is not None else ()))
-    return [text for line in lines if (text := line.text.plain.strip())]
-
-
-async def _refill(place: Widget, lines: Iterable[Line]) -> None:
-    async with place.batch():
-        await place.remove_children()
-        await place.mount_all(line.widget() for line in lines)
+    return [
+        text
+        for line in lines
+        if not isinstance(line, Figure)
+        for text in line.text.plain.strip().splitlines()
+    ]

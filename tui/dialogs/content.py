@@ -13,6 +13,7 @@ from textual.widgets import Static
 
 from backends.model.cluster import CibVersion
 from backends.model.commands import is_patch
+from backends.model.overview import Row
 from backends.model.plan import Command, VerdictKind
 from widgets.base.content import heading as heading_lines
 from widgets.base.content import styled
@@ -90,6 +91,23 @@ class Figure(Line):
 
 
 @dataclass(frozen=True, slots=True)
+class Table(Line):
+    """The VMs of a plan. The dialog shows the rows, and compares the text."""
+
+    rows: tuple[Row, ...] = field(default=(), compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class RowAction:
+    """An edit of the plan, with its key."""
+
+    key: str
+    label: str
+    act: Callable[[Then], None] | None
+    """Is given the function that plans again. `None` if it does not suit the selection."""
+
+
+@dataclass(frozen=True, slots=True)
 class Answer:
     """A way to confirm: the label of the button, and what to run."""
 
@@ -136,6 +154,10 @@ class Confirmation:
     """Whether its lines list the variants. Then the arrow keys choose one."""
     switches: tuple[Switch, ...] = ()
     """Options that can be combined with each other and with each variant."""
+    row_actions: Callable[[Sequence[str]], Iterable[RowAction]] | None = field(
+        default=None, compare=False
+    )
+    """Returns the edits that are offered while these VMs are selected."""
     bad: bool = False
     version: CibVersion | None = field(default=None, compare=False)
     """The cluster's CIB version when it was made; `None` if it does not depend on that."""

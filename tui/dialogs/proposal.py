@@ -5,10 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
+from textual.content import Content
+
+from backends.analysis.moves.balance import FULL
+from backends.analysis.overview import describe_row, describe_shortages, tabulate_memory
+from backends.model.overview import Memory, Overview
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.text import all_of
-from backends.operations.core.proposal import LOSE, UNCHECKED, AnyProposal, Level, P, Proposal
+from backends.model.text import all_of, some_of
+from backends.operations.core.proposal import (
+    LOSE,
+    OVERFILL,
+    UNCHECKED,
+    AnyProposal,
+    Level,
+    P,
+    Proposal,
+    Remark,
+)
 from backends.operations.move.proposal import move_title
 from tui.dialogs.content import (
     MEANINGS,
@@ -17,6 +31,7 @@ from tui.dialogs.content import (
     Figure,
     Line,
     Switch,
+    Table,
     command_line,
     commands_lines,
     heading,
@@ -45,7 +60,13 @@ def proposal_dialog(
     if proposal.refusal is not None:
         if fallback is not None:
             return proposal_dialog(fallback, start, dialog.switches)
-        reasons = refused(proposal.refusal, *_effects(proposal, Level.CAUTION))
+        overview = proposal.overview or Overview()
+        reasons = refused(
+            proposal.refusal,
+            *_table(overview),
+            *_nodes(overview),
+            *_points(proposal.effects, Level.CAUTION),
+        )
         return replace(dialog, lines=reasons.lines, bad=True)
     answer = _answer(proposal, start)
     if not _takes_word(proposal):
@@ -60,6 +81,8 @@ def proposal_dialog(
 def _choose_words(proposal: AnyProposal) -> tuple[tuple[str, ...], str]:
     """Return what may be typed, and what for. Each further consent adds a word."""
     further = {}
+    if proposal.overfilled:
+        further[OVERFILL] = f"overfill {some_of(proposal.overfilled)}"
     if proposal.losses:
         further[LOSE] = "accept the loss of state"
     if proposal.needs_unchecked:
@@ -71,7 +94,9 @@ def _choose_words(proposal: AnyProposal) -> tuple[tuple[str, ...], str]:
 
 
 def _takes_word(proposal: AnyProposal) -> bool:
-    return bool(proposal.purpose or proposal.losses) or proposal.needs_unchecked
+    return (
+        bool(proposal.purpose or proposal.losses or proposal.overfilled) or proposal.needs_unchecked
+    )
 
 
 def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
@@ -80,23 +105,76 @@ def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> An
 
 
 def _summary(proposal: AnyProposal) -> Iterator[Line]:
-    yield from (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.losses)
-    for verdict in proposal.verdicts:
-        yield from _verdict(
-            verdict,
-            in_title=len(proposal.verdicts) == 1
-            and proposal.title == move_title(verdict.vms, verdict.node),
-        )
-    yield from (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.not_checked)
-    yield from _effects(proposal, *Level)
+    yield from _of_many(proposal, proposal.overview) if proposal.overview else _of_one(proposal)
     yield from (Figure(styled(text), styled("·", Tone.MUTED)) for text in proposal.forecast)
     yield from map(warning, proposal.warnings)
     yield from (point(text, Tone.OK, "✔") for text in proposal.improvements)
     yield from map(command_line, proposal.main_commands)
 
 
-def _effects(proposal: AnyProposal, *levels: Level) -> Iterator[Line]:
-    return (point(e.text, *_MARKS[e.level]) for e in proposal.effects if e.level in levels)
+def _of_one(proposal: AnyProposal) -> Iterator[Line]:
+    yield from _losses(proposal)
+    for verdict in proposal.verdicts:
+        yield from _verdict(
+            verdict,
+            in_title=len(proposal.verdicts) == 1
+            and proposal.title == move_title(verdict.vms, verdict.node),
+        )
+    yield from _unchecked(proposal)
+    yield from _points(proposal.effects, *Level)
+
+
+def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
+    """Yield the harm first. Nothing above the table grows with the number of VMs."""
+    headline, effects = proposal.effects[:1], proposal.effects[1:]
+    yield from _points(headline, *Level)
+    if short := describe_shortages(overview.memory):
+        yield Figure(styled(short, Tone.BAD), styled("✖", Tone.BAD))
+    if losing := [*dict.fromkeys(each.guest for each in proposal.losses)]:
+        yield point(f"STATE LOSS for {some_of(losing)}", *_MARKS[Level.HARM])
+    yield from _table(overview)
+    yield from _losses(proposal)
+    yield from _points(effects, Level.HARM)
+    yield from _unchecked(proposal)
+    yield from _nodes(overview)
+    yield from _points(effects, Level.CAUTION, Level.GOOD, Level.PLAIN)
+
+
+def _table(overview: Overview) -> Iterator[Line]:
+    if overview.rows:
+        text = "\n".join(sorted(map(describe_row, overview.rows)))
+        yield Table(Content(text), rows=overview.rows)
+
+
+def _nodes(overview: Overview) -> Iterator[Line]:
+    lines = (
+        Content("").join(styled(text, _tone_of(each)) for text, each in cells).rstrip()
+        for cells in tabulate_memory(overview.memory)
+    )
+    if overview.memory:
+        yield Figure(Content("\n").join(lines), styled("Memory", Tone.MUTED))
+    width = max((len(each.node) for each in overview.nodes), default=0)
+    for each in overview.nodes:
+        level = Level.CAUTION if each.is_warning else Level.PLAIN
+        yield point(f"{each.node:<{width}}  {each.text}", *_MARKS[level])
+
+
+def _tone_of(memory: Memory) -> Tone:
+    left = memory.free_after
+    is_tight = left is None or left < (1 - FULL) * (memory.total or 0)
+    return Tone.BAD if memory.shortage else Tone.WARN if is_tight else Tone.TEXT
+
+
+def _losses(proposal: AnyProposal) -> Iterator[Line]:
+    return (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.losses)
+
+
+def _unchecked(proposal: AnyProposal) -> Iterator[Line]:
+    return (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.not_checked)
+
+
+def _points(remarks: Iterable[Remark], *levels: Level) -> Iterator[Line]:
+    return (point(e.text, *_MARKS[e.level]) for e in remarks if e.level in levels)
 
 
 def _verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:

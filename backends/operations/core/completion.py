@@ -36,6 +36,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
+from backends.operations.core.overview import add_overview, add_refused_rows
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.safeguards import Safeguards, choose_safeguards, plan_safeguards
@@ -51,7 +52,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     if draft.refusal is None:
         draft = await _check_logins(replace(draft, bans=list_bans(draft.context.backend.cluster)))
     if draft.refusal is not None:
-        return draft
+        return add_refused_rows(draft)
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
     main = draft.main_commands or (draft.commands if is_short else ())
     is_by_hand = draft.context.backend.writer is None  # a patch cannot be typed, but its edits can
@@ -67,8 +68,8 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     cluster = draft.safeguards.apply_to(cluster)
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
     if proposal.refusal is not None:
-        return proposal
-    proposal = await _add_losses(_add_risks(cluster, proposal))
+        return add_refused_rows(proposal)
+    proposal = add_overview(cluster, await _add_losses(_add_risks(cluster, proposal)))
     return replace(
         proposal,
         warnings=tuple(dict.fromkeys((*proposal.warnings, *audit.warnings))),
@@ -274,6 +275,7 @@ def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     return replace(
         draft,
         verdicts=verdicts,
+        expected_failures=whole.expected_failures,
         effects=(*failures, *draft.effects),
         warnings=(*draft.warnings, *facts.warnings, *warnings),
         not_checked=(*draft.not_checked, *map(str, facts.not_checked)),

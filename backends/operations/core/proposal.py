@@ -18,6 +18,7 @@ from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, Editable, NodeRow, Overview, PlanEdits, Row
 from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.record import Record
+from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement
 from backends.operations.core.losses import GuestLoss
@@ -29,6 +30,8 @@ UNCHECKED = "UNCHECKED"
 """The word that accepts what could not be checked."""
 LOSE = "LOSE"
 """The word that accepts a loss of state."""
+OVERFILL = "OVERFILL"
+"""The word that accepts more guests on a node than it has memory for."""
 P = TypeVar("P")
 _NO_FACTS = Judgement()
 _NO_SAFEGUARDS = Safeguards()
@@ -59,6 +62,8 @@ class Level(Enum):
 class Remark(Struct, frozen=True):
     text: str
     level: Level = Level.PLAIN
+    vm: str | None = None
+    """The VM whose row says the same, if the plan has an overview."""
 
 
 class Consent(Struct, frozen=True):
@@ -68,6 +73,7 @@ class Consent(Struct, frozen=True):
     unchecked: bool = False
     losses: tuple[str, ...] = ()
     """Each is a `GuestLoss.summary`."""
+    overfilled: tuple[str, ...] = ()
 
 
 class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
@@ -122,6 +128,10 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     overview: Overview | None = None
     """`complete` makes it if the plan has rows, or concerns several VMs."""
     editable: Editable = Editable.NOTHING
+    fixable: tuple[str, ...] = ()
+    """The VMs that would migrate live after `vmferry fix`."""
+    expected_failures: tuple[str, ...] = ()
+    """The VMs whose live migration the doctor expects to fail."""
     effects: tuple[Remark, ...] = ()
     """The most important one first."""
     forecast: tuple[str, ...] = ()
@@ -159,7 +169,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     words: tuple[str, ...] = ()
     """What may be typed to consent."""
     fallback: Proposal[P] | None = None
-    """The part of it that stops no guest."""
+    """The part of it that stops no guest and overfills no node."""
 
     @property
     def duration_s(self) -> tuple[float, float] | None:
@@ -169,7 +179,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
 
     @property
     def full_consent(self) -> Consent:
-        return Consent(self.stopped, self.needs_unchecked, tuple(e.summary for e in self.losses))
+        losses = tuple(each.summary for each in self.losses)
+        return Consent(self.stopped, self.needs_unchecked, losses, self.overfilled)
 
     @property
     def purpose(self) -> str:
@@ -186,7 +197,10 @@ def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remar
     """The scheduler's actions, those that stop a guest first."""
     if not actions:
         return (Remark("nothing stops, and nothing moves", Level.GOOD),)
-    remarks = (_describe_action(cluster, action) for action in actions)
+    remarks = (
+        replace(_describe_action(cluster, each), vm=None if each.is_blocked else each.resource)
+        for each in actions
+    )
     return tuple(sorted(remarks, key=lambda remark: remark.level is not Level.HARM))
 
 

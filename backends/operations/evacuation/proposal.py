@@ -1,4 +1,4 @@
-"""Proposes to empty a node. If that stops guests, the fallback moves only the others."""
+"""Proposes to empty a node. The fallback moves only the VMs that migrate live and fit."""
 
 from __future__ import annotations
 
@@ -10,15 +10,16 @@ from backends.aio.race import cancel
 from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
+from backends.analysis.overview import describe_shortages
 from backends.journal.intents import EvacuationIntent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
-from backends.model.findings import Code
+from backends.model.overview import Editable, Fate, Row
 from backends.model.record import Record
 from backends.model.replace import replace
-from backends.model.text import all_of, bytes_text
+from backends.model.text import bytes_text, some_of
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
 from backends.operations.core.marks import why_reserved
 from backends.operations.core.measurements import sample_guests
@@ -34,7 +35,6 @@ from backends.operations.core.steps import (
 from backends.operations.core.turns import find_tied
 from backends.operations.evacuation.plan import objection, plan_evacuation, without_harmful_moves
 from backends.operations.evacuation.rules import (
-    EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
     Load,
@@ -46,13 +46,7 @@ from backends.operations.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining, list_unmet
 from backends.operations.move.queue import MoveQueue
 
-_NAME_WIDTH = 20
-_LEVELS = {
-    Outcome.LIVE: Level.GOOD,
-    Outcome.REBOOT: Level.HARM,
-    Outcome.STOP: Level.HARM,
-    Outcome.STAY: Level.CAUTION,
-}
+_FATES = {Outcome.REBOOT: Fate.RESTARTS, Outcome.STOP: Fate.STOPS, Outcome.STAY: Fate.STAYS}
 
 
 async def propose_evacuation(
@@ -89,7 +83,7 @@ async def propose_evacuation(
     vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
-    if way is EvacuationWay.STANDBY or not plan.interrupted(way):
+    if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
         return await whole
 
     async def others() -> Proposal[EvacuationPlan]:
@@ -97,6 +91,9 @@ async def propose_evacuation(
         return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
 
     proposal, fallback = await asyncio.gather(whole, others())
+    if proposal.overview and (short := describe_shortages(proposal.overview.memory)):
+        remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
+        fallback = replace(fallback, effects=(*fallback.effects, remark))
     if (why := proposal.facts.refusal) is not None and fallback.refusal is None:
         fallback = replace(fallback, warnings=(f"a standby is refused: {why}", *fallback.warnings))
     return replace(proposal, fallback=fallback)
@@ -129,8 +126,9 @@ def _draft(
     stopped = plan.interrupted(way) if is_whole else ()
     targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
     forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
-    label = "Evacuate and stop guests" if stopped else "Evacuate"
     loads, objections = plan.loads(way), plan.objections if is_whole else ()
+    overfilled = tuple(load.node for load in loads if is_whole and load.fits is False)
+    harm = " and stop guests" if stopped else " and overfill" if overfilled else ""
     actions = plan.actions(way, standby=is_whole)
     return Proposal(
         context=context,
@@ -139,7 +137,7 @@ def _draft(
         goal=partial(list_unmet, plan.node),
         name=node,
         title=f"Evacuate {node} {way.value}",
-        label=label if is_whole else "Move the others",
+        label=f"Evacuate{harm}" if is_whole else "Move the others",
         doing=f"evacuating {node}",
         commands=sent,
         main_commands=(standby,) if is_whole else (),
@@ -147,15 +145,19 @@ def _draft(
         protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
         audited=PlannedMoves(targets, sent),
         version=plan.version,
-        effects=tuple(_effects(context, plan, way, is_whole=is_whole)),
+        effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
+        rows=tuple(_list_rows(cluster, plan, way, is_whole=is_whole)),
+        editable=Editable.ALL if way is EvacuationWay.VM_BY_VM and plan.vms else Editable.NOTHING,
         at_once=plan.at_once,
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
             *_describe_abandoned(cluster, {each.resource for each in actions}),
-            *(_describe_load(load) for load in loads if not load.fits),
+            *(_describe_load(load) for load in loads if load.fits is None),
         ),
-        steps=(*(_describe_load(load) for load in loads if load.fits), *(c.purpose for c in sent)),
+        steps=tuple(command.purpose for command in sent),
+        risks=tuple(_describe_load(load) for load in loads if load.fits is False),
+        overfilled=overfilled,
         refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
         stopped=stopped,
     )
@@ -172,29 +174,40 @@ def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[
         yield f"{describe_record(*records)}; {step_text(advise_on_record(cluster, records[0]))}"
 
 
+def _list_rows(
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+) -> Iterator[Row]:
+    """Yield the VMs that do not migrate live, each with the reason."""
+    for each in plan.vms:
+        outcome, target = each.fate(way), each.goes_to(way)
+        if outcome is Outcome.LIVE or (each.is_elsewhere and not is_whole):
+            continue
+        source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
+        row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
+        if outcome is Outcome.STAY:
+            yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
+        elif is_whole:
+            yield row
+        else:
+            would = (
+                "stop it"
+                if outcome is Outcome.STOP
+                else f"restart it on {target or 'another node'}"
+            )
+            why = f"{row.why}; a standby would {would}"
+            yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
+
+
 def _effects(
-    context: Context, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
 ) -> Iterator[Remark]:
-    """Yield one row for each VM, with the names aligned in a column."""
-    cluster, node, stopped = context.backend.cluster, plan.node, plan.interrupted(way)
-    findings = context.report.findings if context.report is not None else ()
-    fixable = {each.vm for each in findings if each.code is Code.NOT_ALLOWED} & {*stopped}
-    width = min(_NAME_WIDTH, max((len(each.vm) for each in plan.vms), default=0))
+    node, stopped = plan.node, plan.interrupted(way)
     count = sum(not each.is_elsewhere for each in plan.vms)
     yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
-    vms = (
-        replace(e, why=f"{e.why} (f or `vmferry fix` sets it)") if e.vm in fixable else e
-        for e in plan.vms
-    )
-    for each in sorted(vms, key=lambda each: each.fate(way) is Outcome.LIVE):
-        if is_whole or each.fate(way) is Outcome.LIVE:
-            yield describe_fate(each, way, width)
-        elif not each.is_elsewhere:
-            otherwise = f"; if you confirm, it {each.fate(way).value}" if each.vm in stopped else ""
-            yield Remark(f"{each.vm:<{width}} stays: {each.why}{otherwise}", Level.CAUTION)
-    if stopped and not is_whole:
-        text = f"{node} is not put into standby unless you confirm the stop of {all_of(stopped)}"
-        yield Remark(text, Level.CAUTION)
+    if not is_whole:
+        unless = f"unless you confirm the stop of {some_of(stopped)}"
+        when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
+        yield Remark(f"{node} is not put into standby {when}", Level.CAUTION)
     for action in plan.side_effects(way, standby=is_whole):
         onto = ", onto the node that is being emptied" if action.target == node else ""
         level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
@@ -209,13 +222,6 @@ def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
         return "the standby moves them" if is_any_live else "none moves live"
     together = sum(not each.alone for each in plan.vms) > 1 and plan.at_once > 1
     return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
-
-
-def describe_fate(vm: EvacuatedVM, way: EvacuationWay, width: int = 0) -> Remark:
-    fate, target = vm.fate(way), vm.goes_to(way)
-    name = f"{vm.vm}, which is not on this node now," if vm.is_elsewhere else vm.vm.ljust(width)
-    why = f": {vm.why}" if vm.why and fate is not Outcome.LIVE else ""
-    return Remark(f"{name} {fate.value}{f' → {target}' if target else ''}{why}", _LEVELS[fate])
 
 
 def _describe_load(load: Load) -> str:

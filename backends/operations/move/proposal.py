@@ -16,6 +16,7 @@ from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
@@ -42,10 +43,8 @@ class MoveOptions(Struct, frozen=True):
 
 MoveProposal = Proposal[MoveOptions]
 _PLAIN = MoveOptions()
-_QUEUED = (
-    "The moves are queued. Only VMs that would survive a failed migration move in parallel. The "
-    "queue stops at the first failure."
-)
+_QUEUED = "The moves are queued. The queue stops at the first failure."
+_PARALLEL = "only VMs that would survive a failed migration move in parallel"
 
 
 async def propose_move(
@@ -66,44 +65,97 @@ async def propose_moves(
     verdicts: Sequence[Verdict],
     options: MoveOptions = _PLAIN,
     effects: Iterable[Remark] = (),
+    rows: Iterable[Row] = (),
 ) -> MoveProposal:
-    """`verdicts`: the scheduler's. If one of them is refused, all are."""
+    """Propose the moves of the scheduler's verdicts, as the operator has edited them. If one is
+    refused, all are. If they overfill a node, the fallback moves those that fit."""
+    vms = [vm for each in verdicts for vm in each.vms]
+    is_single = len(vms) == 1 and (options.undoes or title == move_title(vms, verdicts[0].node))
+    blank = Proposal(
+        context=context,
+        plan=options,
+        run=_run,
+        name="",
+        title=title,
+        label="Move",
+        doing="",
+        effects=tuple(effects),
+        rows=tuple(rows),
+        editable=Editable.NOTHING if is_single else Editable.ALL,
+    )
+    verdicts = await _apply_edits(context, verdicts, context.edits)
+    whole = await _propose(blank, verdicts)
+    if not whole.overfilled or whole.overview is None:
+        return whole
+    staying = [
+        replace(row, fate=Fate.STAYS if row.fate.stops_guest else row.fate, target=None)
+        for row in whole.overview.rows
+        if row.fate is Fate.NO_ROOM or row.fate.stops_guest
+    ]
+    names = frozenset(row.vm for row in staying)
+    part = await _propose(
+        replace(
+            blank, context=whole.context, label="Move the others", rows=(*blank.rows, *staying)
+        ),
+        await _apply_edits(context, verdicts, PlanEdits(names)),
+    )
+    is_possible = part.refusal is None and names.isdisjoint(a.resource for a in part.actions)
+    return replace(whole, fallback=part if is_possible else None)
+
+
+async def _apply_edits(
+    context: Context, verdicts: Sequence[Verdict], edits: PlanEdits
+) -> list[Verdict]:
+    """Ask the scheduler again about each verdict that the edits change."""
+    cluster, edited = context.backend.cluster, []
+    for verdict in verdicts:
+        by_target: dict[str, list[str]] = {}
+        for vm in verdict.vms:
+            if vm not in edits.left_out:
+                by_target.setdefault(edits.targets.get(vm, verdict.node), []).append(vm)
+        for node, vms in by_target.items():
+            is_same = (tuple(vms), node) == (verdict.vms, verdict.node)
+            edited.append(verdict if is_same else (await context.backend.plan(vms, node)).verdict)
+    planned = {vm for each in edited for vm in each.vms}
+    for vm, node in edits.targets.items():
+        if vm not in planned and require_vm(cluster, vm).node != node:
+            edited.append((await context.backend.plan([vm], node)).verdict)
+    return edited
+
+
+async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProposal:
+    context, options = blank.context, blank.plan
+    if not verdicts:
+        return await complete(replace(blank, refusal="no VM is left to move"))
     verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
     tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
-    proposal = await complete(_draft(context, title, verdicts, options, effects, tied))
+    proposal = await complete(_draft(blank, verdicts, tied))
     cluster = context.backend.cluster
     plans = [make_plan(cluster, verdict, keep=options.keep) for verdict in proposal.verdicts]
     steps = (*proposal.steps, *(step for plan in plans for step in plan.steps))
     if any(verdict.expected_failures for verdict in proposal.verdicts):
         proposal = replace(proposal, label="Try anyway")
+    elif proposal.overfilled:
+        proposal = replace(proposal, label="Move and overfill")
     label = "Move with reboot" if proposal.stopped else proposal.label
     return replace(proposal, steps=() if proposal.refusal else steps, label=label)
 
 
-def _draft(
-    context: Context,
-    title: str,
-    verdicts: Sequence[Verdict],
-    options: MoveOptions,
-    effects: Iterable[Remark],
-    tied: Iterable[str],
-) -> MoveProposal:
-    cluster = context.backend.cluster
+def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Iterable[str]) -> MoveProposal:
+    context, options, cluster = blank.context, blank.plan, blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
-    draft = Proposal(
-        context=context,
-        plan=options,
-        run=_run,
+    draft = replace(
+        blank,
         goal=partial(_list_misplaced, verdicts),
         name=vms[0].id if len(vms) == 1 else "",
-        title=title,
-        label="Move",
         doing=f"moving {some_of([*targets])} to {all_of(dict.fromkeys(targets.values()))}",
         actions=tuple(action for verdict in verdicts for action in verdict.actions),
         verdicts=tuple(verdicts),
         version=verdicts[0].version,
-        effects=(*effects, *([Remark(_QUEUED)] if len(vms) > 1 else ())),
+        effects=(*blank.effects, *([Remark(_QUEUED)] if len(vms) > 1 else ())),
+        rows=tuple(row for row in blank.rows if row.target or row.vm not in targets),
+        risks=(_PARALLEL,) if len(vms) > 1 else (),
     )
     if refused := [verdict for verdict in verdicts if verdict.kind is VerdictKind.REFUSED]:
         return replace(draft, refusal="; ".join(refused[0].reasons))
@@ -147,9 +199,15 @@ def plan_of(proposal: MoveProposal) -> Plan:
 def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
     """What a queue needs of a confirmed proposal."""
     options = proposal.plan
+    verdicts = (
+        replace(each, kind=VerdictKind.NO_ROOM)
+        if each.node in proposal.overfilled and each.kind.rank < VerdictKind.NO_ROOM.rank
+        else each
+        for each in proposal.verdicts
+    )
     return tuple(
         replace(move, keep=options.keep, for_good=options.keep, undoes=options.undoes)
-        for verdict in proposal.verdicts
+        for verdict in verdicts
         for move in confirmed(verdict)
     )
 

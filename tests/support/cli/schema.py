@@ -229,6 +229,26 @@ class StateLossSchema(Strict):
     why: str
 
 
+class RowSchema(Strict):
+    vm: str
+    fate: str
+    source: str | None
+    target: str | None
+    why: str | None
+
+
+class MemorySchema(Strict):
+    node: str
+    huge_pages: bool
+    free_bytes: int | None
+    free_after_bytes: int | None
+
+
+class OverviewSchema(Strict):
+    vms: list[RowSchema]
+    memory: list[MemorySchema]
+
+
 class ProposalSchema(Strict):
     """What every plan has."""
 
@@ -238,6 +258,8 @@ class ProposalSchema(Strict):
     needs_allow_unchecked: bool
     state_losses: list[StateLossSchema]
     needs_allow_state_loss: bool
+    needs_allow_overfill: bool
+    overview: OverviewSchema | None
     refusal: str | None
     forecasts: list[ForecastSchema]
     commands: list[CommandSchema]

@@ -10,6 +10,7 @@ from backends.backend import Backend
 from backends.model.cluster import NodeState
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
+from backends.operations.core.proposal import AnyProposal
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import (
@@ -52,7 +53,7 @@ from tui.cli.session import Session
     help="How many VMs with on-fail=block migrate in parallel. "
     "Default: the cluster's migration-limit, or 2.",
 )
-@takes_change_options(yes="Do not ask. VMs that cannot migrate live stay and are listed.")
+@takes_change_options(yes="Do not ask. VMs that cannot migrate live, or do not fit, stay.")
 def evacuate(
     session: Session,
     given: ChangeOptions,
@@ -64,9 +65,10 @@ def evacuate(
     """Move all VMs away from NODE, live where possible, and put it into standby.
 
     Shows where each VM goes and which would be rebooted, and asks first. A VM that would be
-    rebooted stays unless you confirm it separately; if one stays, the node is not in standby, and
-    the exit code is 1. Only VMs with on-fail=block migrate in parallel, since a timeout is more
-    likely when they share the network. Ctrl-C detaches; running migrations continue.
+    rebooted, or that fits nowhere, stays unless you confirm it separately. If one stays, the node
+    is not in standby, and the exit code is 1. Only VMs with on-fail=block migrate in parallel,
+    since a timeout is more likely when they share the network. Ctrl-C detaches;
+    running migrations continue.
 
     Other tools call this drain, cordon or maintenance mode. `vmferry unstandby` ends it.
     """
@@ -97,11 +99,19 @@ async def _evacuate(
             f"interrupted: running migrations continue, but no other VM leaves {node}; "
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
-        require_complete=partial(_require_standby, backend, shown.plan),
+        require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal)),
     )
 
 
-def _require_standby(backend: Backend, plan: EvacuationPlan) -> None:
+def _advise(whole: AnyProposal) -> str:
+    """Name the options that would empty the node."""
+    if not whole.overfilled:
+        return "--allow-reboot also moves what is left, with a restart"
+    options = "--allow-reboot --allow-overfill" if whole.stopped else "--allow-overfill"
+    return f"make room on the other nodes, or move what is left with {options}"
+
+
+def _require_standby(backend: Backend, plan: EvacuationPlan, fix: str) -> None:
     """For scripts, exit code 0 means that the node may be switched off."""
     cluster, node = backend.cluster, plan.node
     if not require_node(cluster, node).standby:
@@ -111,7 +121,7 @@ def _require_standby(backend: Backend, plan: EvacuationPlan) -> None:
         raise WorkflowFailed(
             f"{stay} on {node}, which is not in standby{kept}",
             where=node,
-            fix="--allow-reboot also moves what is left, with a restart",
+            fix=fix,
         )
 
 

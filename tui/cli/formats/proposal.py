@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
+from backends.analysis.overview import (
+    Group,
+    align_rows,
+    describe_shortages,
+    group_rows,
+    tabulate_memory,
+)
 from backends.model.commands import is_patch
+from backends.model.overview import Overview
 from backends.model.plan import Command, VerdictKind
-from backends.operations.core.proposal import AnyProposal, Level
+from backends.model.text import some_of
+from backends.operations.core.proposal import AnyProposal, Level, Remark
 from backends.operations.move.proposal import MoveProposal, plan_of
 from tui.cli.formats.cluster import (
     action_document,
@@ -22,10 +31,66 @@ _TONES = {
     Level.CAUTION: Tone.WARNING,
     Level.HARM: Tone.BAD,
 }
+_GLYPH_TONES = {"✖": Tone.BAD, "⚠": Tone.WARNING, "✔": Tone.GOOD}
+_MOST_ROWS = 10
+_WIDTH = 72
+_Line = tuple[str, Tone | None]
 
 
-def show_proposal(proposal: AnyProposal, *, err: bool = False, details: bool = True) -> None:
-    """Without `details`, it has what the board's dialog shows first."""
+def show_proposal(
+    proposal: AnyProposal, *, err: bool = False, details: bool = True, verbose: bool = False
+) -> None:
+    """Print a plan. Without `details`, it has what the board's dialog shows first. A plan for
+    several VMs has all its rows and details only if it is `verbose`."""
+    if proposal.overview is None:
+        _show_verdicts(proposal, err=err)
+        lines = [*_summarize(proposal, proposal.effects)]
+    else:
+        say(proposal.title, Tone.STRONG, err=err)
+        lines = [
+            *((each.text, _TONES[each.level]) for each in proposal.effects[:1]),
+            *_list_overview(proposal.overview, verbose=verbose),
+            *_summarize(proposal, proposal.effects[1:]),
+        ]
+    for text, tone in lines:
+        say(f"  {text}".rstrip(), tone, err=err)
+    is_long = verbose or (details and proposal.overview is None)
+    for text in _list_details(proposal) if is_long else _list_main_commands(proposal):
+        say(f"  {text}", Tone.QUIET, err=err)
+
+
+def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
+    if short := describe_shortages(overview.memory):
+        yield f"✖ {short}", Tone.BAD
+    columns = align_rows(overview.rows)
+    for group in group_rows(overview.rows):
+        heading, tone = f"{group.glyph} {group.heading}", _GLYPH_TONES[group.glyph]
+        if verbose or not _is_folded(group):
+            yield heading, tone
+            yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
+        else:
+            yield f"{heading}  {group.list_names(_WIDTH - len(heading))}", tone
+    for number, cells in enumerate(tabulate_memory(overview.memory)):
+        yield f"{'' if number else 'Memory':<8}{''.join(text for text, _ in cells)}", None
+    width = max((len(each.node) for each in overview.nodes), default=0)
+    for each in overview.nodes:
+        yield f"{each.node:<{width}}  {each.text}", Tone.WARNING if each.is_warning else None
+
+
+def _is_folded(group: Group) -> bool:
+    """Fold a long group, unless it has exceptions with reasons."""
+    has_reasons = not group.fate.is_routine and any(row.why for row in group.rows)
+    return len(group.rows) > _MOST_ROWS and not has_reasons
+
+
+def _list_main_commands(proposal: AnyProposal) -> Iterator[str]:
+    is_of_many = proposal.overview is not None
+    yield from (_format(each) for each in proposal.main_commands if not (is_of_many and each.xml))
+    if is_of_many and proposal.commands:
+        yield "--verbose lists every VM, step and command"
+
+
+def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
     if len(proposal.verdicts) != 1:
         say(proposal.title, Tone.STRONG, err=err)
     for verdict in proposal.verdicts:
@@ -35,17 +100,15 @@ def show_proposal(proposal: AnyProposal, *, err: bool = False, details: bool = T
         because = "because: " if verdict.kind is VerdictKind.REFUSED else ""
         for reason in verdict.reasons:
             say(f"  {because}{reason}", err=err)
-    for text, line_tone in _summarize(proposal):
-        say(f"  {text}", line_tone, err=err)
-    for text in _list_details(proposal) if details else map(_format, proposal.main_commands):
-        say(f"  {text}", Tone.QUIET, err=err)
 
 
-def _summarize(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
+def _summarize(proposal: AnyProposal, effects: Iterable[Remark]) -> Iterator[_Line]:
     yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
-    yield from ((remark.text, _TONES[remark.level]) for remark in proposal.effects)
+    yield from ((remark.text, _TONES[remark.level]) for remark in effects)
     if proposal.stopped:
         yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
+    if proposal.fixable:
+        yield f"`vmferry fix VM` would let {some_of(proposal.fixable)} migrate live", None
     yield from ((f"STATE LOSS: {loss}", Tone.BAD) for loss in proposal.losses)
     yield from ((text, None) for text in proposal.forecast)
     yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
@@ -78,9 +141,36 @@ def proposal_document(proposal: AnyProposal) -> dict[str, object]:
             {"guest": each.guest, "what": each.what, "why": each.why} for each in proposal.losses
         ],
         "needs_allow_state_loss": bool(proposal.losses),
+        "needs_allow_overfill": bool(proposal.overfilled),
+        "overview": _overview_document(proposal.overview) if proposal.overview else None,
         "refusal": proposal.refusal,
         "forecasts": list(map(forecast_document, proposal.safeguards.forecasts)),
         "commands": list(map(command_document, proposal.commands)),
+    }
+
+
+def _overview_document(overview: Overview) -> dict[str, object]:
+    return {
+        "vms": [
+            {
+                "vm": row.vm,
+                "fate": row.fate.value,
+                "source": row.source,
+                "target": row.target,
+                "why": row.why or None,
+            }
+            for group in group_rows(overview.rows)
+            for row in group.rows
+        ],
+        "memory": [
+            {
+                "node": each.node,
+                "huge_pages": each.huge_pages,
+                "free_bytes": each.free,
+                "free_after_bytes": each.free_after,
+            }
+            for each in overview.memory
+        ],
     }
 
 

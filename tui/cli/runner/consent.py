@@ -9,7 +9,8 @@ import termios
 import click
 
 from backends.model.errors import Refused
-from backends.operations.core.proposal import LOSE, UNCHECKED, AnyProposal
+from backends.model.text import some_of
+from backends.operations.core.proposal import LOSE, OVERFILL, UNCHECKED, AnyProposal
 from backends.operations.runner import require_possible
 from tui.cli.formats.proposal import show_proposal
 from tui.cli.output import literal
@@ -34,10 +35,18 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
         await _expect(shown, f"{shown.title}? Type {word} to {shown.purpose}: ", word)
     elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
         raise _refuse(proposal, "not confirmed")
-    if shown is not proposal and proposal.refusal is None:
-        show_proposal(proposal, err=True, details=given.shows_details)
-        if await ask(f"Type {word} to {proposal.purpose}, or Enter to do without: ") == word:
-            shown = proposal
+    overfill, may_overfill = f"overfill {some_of(proposal.overfilled)}", given.allow_overfill
+    if (
+        shown is not proposal
+        and proposal.refusal is None
+        and (proposal.purpose or proposal.overfilled)
+    ):
+        show_proposal(proposal, err=True, details=given.shows_details, verbose=given.verbose)
+        word, purpose = (word, proposal.purpose) if proposal.purpose else (OVERFILL, overfill)
+        if await ask(f"Type {word} to {purpose}, or Enter to do without: ") == word:
+            shown, may_overfill = proposal, may_overfill or not proposal.purpose
+    if shown.overfilled and not may_overfill:
+        await _expect(shown, f"Type {OVERFILL} to overfill {some_of(shown.overfilled)}: ", OVERFILL)
     if shown.losses and not given.allow_state_loss:
         await _expect(shown, f"Type {LOSE} to accept that {_list_losses(shown)}: ", LOSE)
     if shown.needs_unchecked and not given.allow_unchecked:
@@ -47,7 +56,10 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
 
 def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
     """What a plain yes confirms."""
-    return proposal if given.allow_reboot else proposal.fallback or proposal
+    is_allowed = given.allow_reboot
+    if proposal.overfilled:
+        is_allowed = given.allow_overfill and (given.allow_reboot or not proposal.stopped)
+    return proposal if is_allowed else proposal.fallback or proposal
 
 
 def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
@@ -61,6 +73,9 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
     if failing and not given.allow_reboot:
         why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
         raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
+    if proposal.overfilled and not given.allow_overfill:
+        why = f"--yes does not cover overfilling {some_of(proposal.overfilled)}"
+        raise _refuse(proposal, why, "add --allow-overfill to accept it; ")
     if proposal.losses and not given.allow_state_loss:
         why = f"--yes does not cover a loss of state: {_list_losses(proposal)}"
         raise _refuse(

@@ -22,6 +22,7 @@ class ChangeOptions(Struct, frozen=True):
     allow_unchecked: bool
     verbose: bool
     allow_state_loss: bool
+    allow_overfill: bool = False
 
     @property
     def err(self) -> bool:
@@ -43,6 +44,11 @@ ALLOW_STATE_LOSS = click.option(
     is_flag=True,
     help="With --yes: accept that guests lose what the plan names, such as the state of a TPM.",
 )
+ALLOW_OVERFILL = click.option(
+    "--allow-overfill",
+    is_flag=True,
+    help="With --yes: accept that a node gets more VMs than it has free memory for.",
+)
 VERBOSE = click.option("--verbose", is_flag=True, help="Also show the steps and the commands.")
 
 
@@ -57,6 +63,7 @@ def takes_change_options(
     options = (
         click.option("--yes", is_flag=True, help=yes),
         click.option("--allow-reboot", is_flag=True, help=allow_reboot),
+        ALLOW_OVERFILL,
         ALLOW_STATE_LOSS,
         ALLOW_UNCHECKED,
         DRY_RUN,

@@ -72,8 +72,12 @@ class Invocation(Struct, frozen=True):
         `require_complete` raises if, as confirmed, less was done than exit code 0 promises.
         """
         shown = first_choice(proposal, self.given)
-        show_proposal(shown, err=self.given.err, details=self.given.shows_details)
-        common = proposal_document(replace(shown, stopped=proposal.stopped))
+        show_proposal(
+            shown, err=self.given.err, details=self.given.shows_details, verbose=self.given.verbose
+        )
+        common = proposal_document(
+            replace(shown, stopped=proposal.stopped, overfilled=proposal.overfilled)
+        )
         self.printer.print_json("plan", {**document, **common})
         if self.given.dry_run:
             require_possible(shown)

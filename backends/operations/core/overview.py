@@ -1,0 +1,189 @@
+"""Derives the overview of a plan for several VMs from its actions, verdicts and forecasts."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from backends.analysis.moves.estimate import estimate_text
+from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.stops import why_migration_fails
+from backends.doctor.advice import failures, in_words
+from backends.model.cluster import VM, Cluster
+from backends.model.findings import Code
+from backends.model.migration import Estimate
+from backends.model.overview import Fate, Memory, Overview, Row
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.model.text import bytes_text, rate_text
+from backends.operations.core.proposal import AnyProposal, Level, P, Proposal, Remark
+
+_MIGRATING = (Fate.LIVE, Fate.BUSY, Fate.RETURNS)
+
+
+def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
+    """Add the overview to a completed proposal, in place of its sentences about single VMs."""
+    busy = _find_busy(proposal)
+    rows = _list_rows(cluster, proposal, busy)
+    proposal = replace(proposal, fixable=tuple(row.vm for row in rows if row.is_fixable))
+    is_wanted = proposal.editable or proposal.rows or proposal.node_rows
+    if not is_wanted and (len(rows) < 2 or proposal.verdicts):
+        return proposal
+    memory = () if proposal.in_turns else tuple(_sum_memory(cluster, rows))
+    rows = _mark_misfits(cluster, rows, memory)
+    # Nothing may hold up a rescue, or the recovery after a fencing.
+    asks = not (proposal.is_urgent or proposal.hazard)
+    targets = {row.target for row in rows if row.changes_node and asks}
+    overfilled = (each.node for each in memory if each.shortage and each.node in targets)
+    listed, folded = {row.vm for row in rows}, [*map(estimate_text, busy.values())]
+    return replace(
+        proposal,
+        overview=Overview(rows, proposal.node_rows, memory),
+        overfilled=tuple(dict.fromkeys((*proposal.overfilled, *overfilled))),
+        effects=(
+            *(each for each in proposal.effects if each.vm not in listed),
+            *dict.fromkeys(_list_side_effects(proposal, rows)),
+        ),
+        warnings=tuple(each for each in proposal.warnings if each not in folded),
+        risks=(*folded, *proposal.risks),
+    )
+
+
+def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
+    """List the VMs of a refused plan, if an edit of their rows could make it possible."""
+    cluster, edits = proposal.context.backend.cluster, proposal.context.edits
+    names = {*edits.left_out, *edits.targets, *(row.vm for row in proposal.rows)}
+    names |= {vm for verdict in proposal.verdicts for vm in verdict.vms}
+    rows = tuple(
+        Row(vm.id, Fate.LEFT_OUT if vm.id in edits.left_out else Fate.STAYS, vm.node)
+        for vm in cluster.vms
+        if vm.id in names and proposal.editable
+    )
+    if not rows and not proposal.node_rows:
+        return proposal
+    return replace(proposal, overview=Overview(rows, proposal.node_rows))
+
+
+def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:
+    """Return the forecasts of the busy VMs that vmferry steers. The others keep their warning."""
+    safeguards = proposal.safeguards
+    steered = safeguards.protected if proposal.context.policy.tune else ()
+    stalling = (each for each in safeguards.forecasts if each.may_stall and not each.option)
+    return {each.vm: each for each in stalling if each.vm in steered}
+
+
+def _list_rows(
+    cluster: Cluster, proposal: AnyProposal, busy: Mapping[str, Estimate]
+) -> tuple[Row, ...]:
+    """Return a row for each VM. Neither a draft's row nor an edit can hide that a guest stops."""
+    actions = defaultdict[str, list[Action]](list)
+    for action in proposal.actions:
+        actions[action.resource].append(action)
+    given, left_out = {row.vm: row for row in proposal.rows}, proposal.context.edits.left_out
+    findings = proposal.context.report.findings if proposal.context.report else ()
+    fixable = {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
+    rows = []
+    for name in dict.fromkeys((*actions, *proposal.stopped, *given, *sorted(left_out))):
+        row, vm = given.get(name), cluster.vm(name)
+        if vm is not None:
+            derived = _derive_row(cluster, proposal, vm, actions[name], busy.get(name))
+            if name in left_out:
+                row = derived or Row(name, Fate.LEFT_OUT, vm.node)
+            elif row is None or (name in proposal.stopped and not row.fate.stops_guest):
+                row = derived
+        if row is not None:
+            needs_fix = row.is_fixable or (row.fate is Fate.RESTARTS and row.changes_node)
+            rows.append(replace(row, is_fixable=needs_fix and name in fixable))
+    return tuple(rows)
+
+
+def _derive_row(
+    cluster: Cluster,
+    proposal: AnyProposal,
+    vm: VM,
+    actions: Sequence[Action],
+    busy: Estimate | None,
+) -> Row | None:
+    if not actions:
+        return Row(vm.id, Fate.RESTARTS, vm.node, vm.node) if vm.id in proposal.stopped else None
+    first, last = actions[0], actions[-1]
+    row = Row(vm.id, Fate.LIVE, first.source or vm.node, first.target)
+    failure = _why_it_fails(cluster, proposal, first)
+    if vm.id in proposal.stopped:
+        why = "" if vm.id in proposal.requested else failure or last.reason or ""
+        if last.kind is ActionKind.STOP:
+            return replace(row, fate=Fate.STOPS, target=None, why=why)
+        if row.changes_node and vm.live_migration.possible is False:
+            why = vm.live_migration.reason or why
+        return replace(row, fate=Fate.RESTARTS, target=first.target or last.target, why=why)
+    if first.kind is not ActionKind.MIGRATE or first.is_blocked:
+        return Row(vm.id, Fate.STARTS, target=first.target) if first.revives else None
+    if failure:
+        row = replace(row, fate=Fate.FAILS, why=failure)
+    elif last.target == first.source and not proposal.in_turns:
+        row = replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
+    elif busy is not None:
+        row = replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
+    return row
+
+
+def _why_it_fails(cluster: Cluster, proposal: AnyProposal, action: Action) -> str | None:
+    if action.kind is not ActionKind.MIGRATE:
+        return None
+    is_expected = action.resource in proposal.expected_failures
+    if is_expected and (found := failures(proposal.facts.report, action)):
+        return in_words(found[0])
+    return why_migration_fails(cluster, action)
+
+
+def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
+    """Yield the memory of each node that gains or loses a guest."""
+    changes = defaultdict[tuple[str | None, bool], list[int | None]](list)
+    for row in rows:
+        vm = cluster.vm(row.vm)
+        if vm is not None and (row.changes_node or row.fate in (Fate.STOPS, Fate.STARTS)):
+            size, huge = vm.memory_bytes, bool(vm.on_huge_pages)
+            changes[row.target, huge].append(size)
+            if row.fate is not Fate.STARTS:
+                changes[row.source, huge].append(size and -size)
+    for node in cluster.nodes:
+        for huge, total, free in (
+            (False, node.memory_bytes, free_memory_bytes(node)),
+            (True, None, node.free_huge_pages_bytes),
+        ):
+            if sizes := changes[node.name, huge]:
+                known = Memory(node.name, total, free, sum(filter(None, sizes)), huge)
+                yield known if None not in sizes or known.shortage else replace(known, added=None)
+
+
+def _mark_misfits(
+    cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory]
+) -> tuple[Row, ...]:
+    """Mark the migrations for which an overfilled node has no room left when their turn comes."""
+    marked = {row.vm: row for row in rows}
+    for pool in (each for each in memory if each.shortage):
+        sizes = {
+            row.vm: vm.memory_bytes or 0
+            for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
+            if row.target == pool.node and row.fate in (*_MIGRATING, Fate.NO_ROOM)
+            if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is pool.huge_pages
+        }
+        room = max(0, sum(sizes.values()) - pool.shortage)
+        for name, size in sizes.items():
+            if size <= room:
+                room -= size
+            else:
+                why = f"needs {bytes_text(size)}, {bytes_text(room)} left"
+                marked[name] = replace(marked[name], fate=Fate.NO_ROOM, why=why)
+    return tuple(marked.values())
+
+
+def _list_side_effects(proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[Remark]:
+    """Yield what the rows do not say: edits without effect, and the verdicts' other reasons."""
+    for row in rows:
+        if row.vm in proposal.context.edits.left_out and row.fate is not Fate.LEFT_OUT:
+            yield Remark(f"{row.vm} cannot be left out: it is tied to another VM", Level.HARM)
+    for verdict in proposal.verdicts:
+        for reason in verdict.reasons:
+            if not any(row.why and row.why in reason and row.vm in reason.split() for row in rows):
+                yield Remark(reason, Level.CAUTION)
