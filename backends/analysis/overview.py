@@ -22,7 +22,7 @@ _HEADINGS = {
     Fate.STARTS: ("✔", "starts", "start"),
 }
 _NAME_WIDTH = 20
-_GRID_WIDTH = 66
+_GRID_WIDTH = 64
 
 
 class Group(Struct, frozen=True):
@@ -89,11 +89,10 @@ def describe_shortages(memory: Iterable[Memory]) -> str:
 
 def tabulate_memory(memory: Sequence[Memory]) -> Iterator[list[tuple[str, Memory]]]:
     """Yield lines of equally wide cells, such as `alpha 68→96%`."""
-    names = max((len(each.node) for each in memory), default=0)
     for huge_pages in (False, True):
         pools = [each for each in memory if each.huge_pages is huge_pages]
-        texts = [f"{_name(each):<{names}} {_describe_use(each)}" for each in pools]
-        width = max(map(len, texts), default=0) + 3
+        texts = [f"{_name(each)} {_describe_use(each)}" for each in pools]
+        width = max(map(len, texts), default=0) + 2
         cells = [(text.ljust(width), each) for text, each in zip(texts, pools, strict=True)]
         columns = max(1, _GRID_WIDTH // width)
         yield from (cells[start : start + columns] for start in range(0, len(cells), columns))
@@ -113,4 +112,4 @@ def _describe_use(memory: Memory) -> str:
         "?" if free is None else f"{100 - 100 * free / memory.total:.0f}"
         for free in (memory.free, memory.free_after)
     )
-    return f"{before:>2}→{after}%"
+    return f"{before}→{after}%"

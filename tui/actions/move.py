@@ -21,12 +21,12 @@ from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
 from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_move
 from tui.action import ActionSpec, Scope
+from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Choices,
     Confirmation,
     Switch,
 )
-from tui.dialogs.proposal import proposal_dialog
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
@@ -181,17 +181,20 @@ class MoveAction:
         """Propose the move."""
         self.put_back()
         choices = Choices()
+        editor = PlanEditor(self._runner, self._doctor.examine)
 
         async def make(_variant: int) -> Confirmation:
             options = MoveOptions(protect="protect" in choices, keep="keep" in choices)
             async with self._measuring:
-                proposal = await propose_move(self._runner.context, vms, node, options)
-            return proposal_dialog(proposal, self._move, _switches(proposal, choices))
+                proposal = await propose_move(editor.context, vms, node, options)
+            return editor.dialog(proposal, self._move, _switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
     def _move(self, proposal: MoveProposal) -> None:
-        for vm in self._board.marked.intersection(proposal.verdicts[0].vms):
+        for vm in self._board.marked.intersection(
+            [vm for each in proposal.verdicts for vm in each.vms]
+        ):
             self._board.toggle(vm)
         self._queue.enqueue(proposal)
 
@@ -201,7 +204,7 @@ def protection_switch(
 ) -> Iterator[Switch]:
     """`is_protected`: whether all of them have it for this move anyway."""
     if protections(vms):
-        switch = choices.switch("protect", "f", "keep the protection (on-fail=block) afterwards")
+        switch = choices.switch("protect", "b", "keep the protection (on-fail=block) afterwards")
         yield replace(switch, is_detail=is_protected)
 
 
@@ -210,11 +213,12 @@ def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
     that was set on purpose."""
     if proposal.refusal is not None:
         return
-    [verdict], cluster = proposal.verdicts, proposal.context.backend.cluster
-    vms = [require_vm(cluster, name) for name in verdict.vms]
-    live = [vm for vm in vms if not verdict.restarts(vm.id)]
+    cluster, verdicts = proposal.context.backend.cluster, proposal.verdicts
+    trips = [(require_vm(cluster, name), each) for each in verdicts for name in each.vms]
+    live = [vm for vm, verdict in trips if not verdict.restarts(vm.id)]
     is_protected = {vm.id for vm in live} <= {*proposal.safeguards.protected}
     yield from protection_switch(choices, live, is_protected=is_protected)
-    replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm in vms)
-    if "keep" in choices or verdict.returns_to is not None or replaces:
-        yield choices.switch("keep", "k", f"keep the constraint: prefer {verdict.node}")
+    replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm, verdict in trips)
+    if "keep" in choices or any(each.returns_to for each in verdicts) or replaces:
+        where = verdicts[0].node if len(verdicts) == 1 else "the targets"
+        yield choices.switch("keep", "k", f"keep the constraint: prefer {where}")

@@ -336,6 +336,7 @@ class ConfirmDialog(Modal[Then]):
         """Show the keys of the table, and the edits that suit its selection."""
         actions, has_table = self._row_actions(), bool(self.query(PlanTable))
         self.query_one("#edits").display = has_table or bool(actions)
+        self.set_class(has_table, "-table")
         arrows = self.query_one("#arrows", Static)
         arrows.display = has_table
         keys = _describe_key("↑↓", "Select  ") + _describe_key("←→", "Fold")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import textwrap
+from collections import ChainMap
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
@@ -47,7 +48,7 @@ class PlanTable(Widget):
     def __init__(self, rows: tuple[Row, ...], state: TableState) -> None:
         super().__init__()
         self._groups = group_rows(rows)
-        self._columns = align_rows(rows)
+        self._columns = dict(ChainMap(*(align_rows(each.rows) for each in self._groups)))
         self._state = state
         if isinstance(state.cursor, Fate) and self._group is None:
             state.cursor = self._groups[0].fate

@@ -83,7 +83,7 @@ async def propose_evacuation(
     vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
-    if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
+    if way is EvacuationWay.STANDBY or not plan.interrupted(way):
         return await whole
 
     async def others() -> Proposal[EvacuationPlan]:
@@ -185,7 +185,7 @@ def _list_rows(
         source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
         row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
         if outcome is Outcome.STAY:
-            yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
+            yield replace(row, fate=Fate.STAYS, target=None)
         elif is_whole:
             yield row
         else:

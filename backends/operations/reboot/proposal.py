@@ -15,7 +15,6 @@ from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
-from backends.operations.evacuation.proposal import describe_fate
 from backends.operations.evacuation.rules import Outcome
 from backends.operations.reboot.progress import GO_ON, reboot_of, standing, unfinished_reboot
 from backends.operations.reboot.remaining import commands_to_end, plan_rest
@@ -189,8 +188,8 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
             yield Remark(f"{name} is shut down until {turn.node} is back", Level.HARM)
         for vm in turn.evacuation.vms:
             if vm.fate(WAY) is not Outcome.LIVE:
-                fate = describe_fate(replace(vm, why=None), WAY)
-                yield Remark(f"{fate.text}, and again when it returns", Level.HARM)
+                fate = f"{vm.vm} {vm.fate(WAY).value}"
+                yield Remark(f"{fate}, and again when it returns", Level.HARM)
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
         yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")

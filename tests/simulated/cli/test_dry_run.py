@@ -56,7 +56,7 @@ def test_it_prints_the_plan_and_writes_nothing(
     options: list[str],
 ) -> None:
     backend = scene()
-    ended = vmferry(*act.split(), "--dry-run", *options, on=backend)
+    ended = vmferry(*act.split(), "--dry-run", "--verbose", *options, on=backend)
     assert ended.code == 0, ended.err
     assert "  $ crm_" in ended.out or "  $ cibadmin --patch" in ended.out
     assert written(backend) == [] and list(home.iterdir()) == []

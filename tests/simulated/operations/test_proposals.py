@@ -124,7 +124,7 @@ async def propose(context: Context, operation: str) -> AnyProposal:
 
 
 def both_texts(proposal: AnyProposal, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
-    show_proposal(proposal)
+    show_proposal(proposal, verbose=True)
     return capsys.readouterr().out, text(proposal_dialog(replace(proposal, fallback=None), print))
 
 

@@ -301,7 +301,7 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         switch_off_protection(operator)
         await operator.drag("web1", "bravo")
         await operator.until_sees("if the migration of web1 fails or takes longer")
-        await operator.press("f")
+        await operator.press("b")
         await operator.until_sees("protected by on-fail=block")
         assert not operator.sees("if the migration of web1 fails or takes longer")
         await confirm(operator)

@@ -77,7 +77,7 @@ async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
         await examined(operator)
         await operator.drag("web1", "bravo")
         await operator.until_sees("keep the protection (on-fail=block)")
-        await operator.press("ctrl+f")
+        await operator.press("ctrl+b")
         await operator.until_sees("WILL FAIL")
         assert operator.sees("it would then be blocked")
         before = boots(operator)

@@ -88,5 +88,5 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
         await operator.until_sees("d Details")
         assert not operator.sees("[ ]"), "a routine move has no checkbox"
         await operator.press("d")
-        await operator.until_sees("[ ] f  keep the protection")
+        await operator.until_sees("[ ] b  keep the protection")
         assert not operator.sees("keep the constraint")

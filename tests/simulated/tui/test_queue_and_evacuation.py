@@ -105,7 +105,7 @@ async def test_an_evacuation_can_protect_the_guests_in_the_same_confirmation(
         await operator.press("e")
         await operator.until_sees("one after the other")
         await operator.until_sees("if the migration of")
-        await operator.press("f", "d")
+        await operator.press("b", "d")
         await operator.until_sees("up to 2 at once")
         assert not operator.sees("if the migration of")
         await operator.until_sees('on-fail="block"')
@@ -184,10 +184,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         await operator.until_sees("Evacuate charlie")
         await operator.until_sees("VMs on charlie")
         for vm in home:
-            assert any(f" {vm} " in row and "moves live" in row for row in operator.lines())
-        await operator.press("e")
-        await operator.until_sees("Pacemaker moves all VMs at once")
-        await operator.press("e")
+            assert any(f" {vm} " in row and "charlie → " in row for row in operator.lines())
         await operator.until_sees("up to 2 at once")
         assert not writes(operator)
         await confirm(operator)
@@ -229,18 +226,18 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
         await operator.press("e")
         await operator.until_sees("legacy-erp")
         await operator.until_sees("allow-migrate")
-        await operator.press("ctrl+e")
-        await operator.until_sees("Pacemaker moves all VMs at once")
+        await operator.type("REB")
+        await operator.until_sees("1 VM restarts")
         await operator.press("enter", "enter")
         assert not writes(operator)
-        await operator.type("REBOOT")
+        await operator.type("OOT")
         await confirm(operator)
         await operator.until(
             lambda: not operator.controller.runner.under_way, "emptied", step_s=STRIDE_S
         )
         assert not any(vm.node == home for vm in backend.cluster.vms)
         changes = [each for each in outline(writes(operator)) if "--refresh" not in each]
-        assert changes[0] == f"crm_standby --node {home} --update on"
+        assert f"crm_standby --node {home} --update on" in changes
         await operator.press("b")
         await operator.until_sees(f"crm_standby --node {home} --delete")
         await confirm(operator)

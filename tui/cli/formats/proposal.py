@@ -62,10 +62,10 @@ def show_proposal(
 def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
     if short := describe_shortages(overview.memory):
         yield f"✖ {short}", Tone.BAD
-    columns = align_rows(overview.rows)
     for group in group_rows(overview.rows):
         heading, tone = f"{group.glyph} {group.heading}", _GLYPH_TONES[group.glyph]
         if verbose or not _is_folded(group):
+            columns = align_rows(group.rows)
             yield heading, tone
             yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
         else:
