@@ -85,6 +85,9 @@ class Backend(ABC):
         self.commands = CommandLog()
         self.drbd_disks: dict[str, DrbdDisks] = {}
         """By VM, as the doctor last saw them. A VM whose disks are not known is left out."""
+        self.accepts_shutdown = False
+        """Whether `open` accepts a cluster that was shut down, and where Pacemaker runs nowhere.
+        The state is then stale, and comes from the CIB that a node has saved."""
         self._states: Latest[Cluster] = Latest()
 
     async def __aenter__(self) -> Self:
@@ -104,6 +107,10 @@ class Backend(ABC):
 
     def own_boot_id(self) -> str | None:
         """Return the boot id of the machine that runs vmferry, or `None` if it cannot be a node."""
+        return None
+
+    async def entry_boot_id(self) -> str | None:
+        """Return the boot id of the host through which other nodes may be reached, if any."""
         return None
 
     async def why_no_login(self, node: str) -> str | None:

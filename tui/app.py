@@ -223,6 +223,7 @@ class VmferryApp(App[None]):
 
     @work(group="cluster", exclusive=True, exit_on_error=False)
     async def _watch_cluster(self) -> None:
+        self.backend.accepts_shutdown = True
         try:
             await self.backend.open()
             self._opened.set()

@@ -13,7 +13,7 @@ from backends.model.plan import Command
 _CLUSTER_UNITS = ("corosync", "corosync-qdevice", "pacemaker", "pacemaker_remote")
 _STORAGE_UNITS = ("sanlock", "wdmd", "multipathd", "open-iscsi", "iscsi", "o2cb", "lvmlockd", "dlm")
 _UNITS = (*_CLUSTER_UNITS, *_STORAGE_UNITS)
-_ENABLED = Probe(
+ENABLED = Probe(
     "units at boot",
     f"""
 set -- $(systemctl is-active {" ".join(_UNITS)})
@@ -48,7 +48,7 @@ findmnt -ln -o FSTYPE,TARGET -t gfs2,ocfs2,nfs,nfs4,ceph,fuse.glusterfs | while 
 done
 """,  # noqa: E501
 )
-BOOT_PROBES = (_ENABLED, _AUTOSTART, _MOUNTS)
+BOOT_PROBES = (ENABLED, _AUTOSTART, _MOUNTS)
 Answers = Mapping[str, ProbeResult]
 
 
@@ -59,6 +59,11 @@ def start_commands(node: str, answers: Answers) -> tuple[Command, ...]:
         disabled.discard("pacemaker")
     units = [unit for unit in _CLUSTER_UNITS if unit in disabled]
     return (commands.start_units(node, units),) if set(units) - {"corosync"} else ()
+
+
+def read_cluster_units(answers: Answers) -> tuple[tuple[str, str], ...]:
+    """Return the cluster's units that are in use, each with whether it is enabled."""
+    return tuple(each for each in _unit_states(answers).items() if each[0] in _CLUSTER_UNITS)
 
 
 def find_second_copies(cluster: Cluster, node: str, answers: Answers) -> Iterator[str]:
@@ -90,7 +95,7 @@ def find_missing(
 def find_doubts(node: str, answers: Answers) -> Iterator[str]:
     if not answers.get(_AUTOSTART.name, NO_ANSWER).ok:
         yield f"whether libvirt starts a VM when {node} boots"
-    if not all(answers.get(each.name, NO_ANSWER).answered for each in (_ENABLED, _MOUNTS)):
+    if not all(answers.get(each.name, NO_ANSWER).answered for each in (ENABLED, _MOUNTS)):
         yield f"whether the cluster and its storage start when {node} boots"
 
 
@@ -105,7 +110,7 @@ def _mounts(answers: Answers) -> list[list[str]]:
 
 
 def _unit_states(answers: Answers) -> dict[str, str]:
-    return dict(line.partition(" ")[::2] for line in answers.get(_ENABLED.name, NO_ANSWER).lines)
+    return dict(line.partition(" ")[::2] for line in answers.get(ENABLED.name, NO_ANSWER).lines)
 
 
 def _disabled_units(answers: Answers) -> set[str]:

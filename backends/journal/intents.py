@@ -224,6 +224,10 @@ class RebootIntent(Intent, frozen=True, kw_only=True):
     reboot: RollingReboot = field(name="rolling_reboot")
 
 
+class PowerIntent(Intent, frozen=True, kw_only=True):
+    """The shutdown or the start of the whole cluster. `kind` is the name of its command."""
+
+
 class SupervisionIntent(Intent, frozen=True, kw_only=True):
     kind: str = "supervise"
     protected: tuple[Evacuee, ...] = field(default=(), name="evacuees")
@@ -255,6 +259,7 @@ KINDS: Mapping[str, type[Intent]] = {
     "fence test": FenceTestIntent,
     "rolling reboot": RebootIntent,
     "supervise": SupervisionIntent,
+    **dict.fromkeys(("shutdown-cluster", "start-cluster"), PowerIntent),
     **dict.fromkeys(("abort", "guard", "recover", "cut"), RescueIntent),
     **dict.fromkeys(ChangeKind, ChangeIntent),
 }

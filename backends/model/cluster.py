@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from backends.model.record import Record
 from backends.model.resources import FailCount, Resource
+from backends.model.shutdown import NO_SHUTDOWN, Shutdown
 from backends.model.timeline import HistoryPosition
 from backends.model.vm_settings import VMSettings
 
@@ -459,6 +460,7 @@ class Cluster:
     fencing: tuple[Fencing, ...] = ()
     records: tuple[Record, ...] = ()
     """What operations of vmferry have set for a while."""
+    shutdown: Shutdown = NO_SHUTDOWN
     stale: tuple[StaleSource, ...] = ()
     history_position: HistoryPosition | None = None
     """Where in the history a past state is; `None` for the present."""

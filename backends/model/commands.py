@@ -17,6 +17,7 @@ from backends.model.meaning import PROBES, Meaning, Verb
 from backends.model.plan import Command, Edit
 from backends.model.quoting import escaped
 from backends.model.replace import replace
+from backends.model.shutdown import SHUTDOWN, NodeMark, format_mark
 from backends.model.vm_settings import Options
 
 MAINTENANCE = "maintenance"
@@ -368,6 +369,36 @@ def reboot(node: str, words: Sequence[str]) -> Command:
 def start_units(node: str, units: Sequence[str]) -> Command:
     purpose = f"start the cluster on {node}, which does not start there by itself"
     return Command(("systemctl", "start", *units), purpose, node)
+
+
+def systemctl(node: str, verb: str, *units: str) -> Command:
+    return Command(("systemctl", verb, *units), f"{verb} {' and '.join(units)} on {node}", node)
+
+
+def power_off_node(node: str, words: Sequence[str]) -> Command:
+    """Power off an empty node with the command that the operator has given."""
+    return Command(tuple(words), f"power off {node}", node)
+
+
+def mark_for_shutdown(mark: NodeMark) -> Command:
+    value = format_mark(dict(mark.units)) or "pacemaker=unknown"
+    purpose = f"remember the cluster services of {mark.node}"
+    return set_node_attribute(mark.node, SHUTDOWN, value, purpose)
+
+
+def unmark_for_shutdown(node: str) -> Command:
+    return set_node_attribute(node, SHUTDOWN, None, f"remove the shutdown mark from {node}")
+
+
+def prefer_for_start(resource: str, node: str) -> Command:
+    """Prefer the node on which a resource ran before a shutdown. A move or a ban outweighs it."""
+    name, there = escaped(resource), escaped(node)
+    text = f'<rsc_location id="{SHUTDOWN}-{name}" rsc="{name}" node="{there}" score="100000"/>'
+    return create_element("constraints", text, f"start {resource} on {node}")
+
+
+def end_start_preference(resource: str) -> Command:
+    return delete_constraint(f"{SHUTDOWN}-{resource}")
 
 
 def clear_sbd_slot(node: str, disks: Sequence[str]) -> Command:

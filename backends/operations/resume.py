@@ -11,6 +11,7 @@ from backends.analysis.op_history import Call, calls
 from backends.backend import Backend
 from backends.journal.intents import (
     NodeIntent,
+    PowerIntent,
     RebootIntent,
     UnknownIntent,
     VMIntent,
@@ -32,6 +33,7 @@ from backends.operations.fixes.fit import FIT
 from backends.operations.fixes.proposal import FIX
 from backends.operations.move.clear import CLEAR
 from backends.operations.move.proposal import MOVE
+from backends.operations.power.journal import POWER
 from backends.operations.reboot.progress import is_marked
 from backends.operations.reboot.proposal import ROLLING_REBOOT
 from backends.operations.rescue.proposal import RESCUE
@@ -53,6 +55,7 @@ OPERATIONS: tuple[OperationSpec[Any], ...] = (
     UNSTANDBY,
     ROLLING_REBOOT,
     FENCE_TEST,
+    POWER,
 )
 _BY_INTENT = {spec.intent: spec for spec in OPERATIONS}
 _SAME_TIME_S = 3600.0
@@ -131,6 +134,8 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
         return True
     if waits(intent):  # perhaps for months: every recorded operation may be gone
         return cluster.vm(intent.vm) is not None
+    if isinstance(intent, PowerIntent):  # no history outlasts it, and finishing it sends nothing
+        return True
     if isinstance(intent, RebootIntent):
         return is_marked(cluster, intent)
     if intent.fingerprint is None or not intent.fingerprint.operations:

@@ -76,6 +76,9 @@ async def safe_path(
             losses=consent.losses,
             losses_checked_at=proposal.losses_checked_at,
         )
+        if proposal.stops_cluster:
+            yield run
+            return
         check = ClosingCheck(run, (*consent.stopped, *proposal.dead), proposal.actions)
         async with check.watching(), supervise(run, run.safeguards) as supervised:
             await protect_for_good(supervised)

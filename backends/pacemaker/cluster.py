@@ -82,6 +82,7 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         fail_counts=status.fail_counts,
         fencing=status.fencing,
         records=cib.records,
+        shutdown=cib.shutdown,
     )
 
 

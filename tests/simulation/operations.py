@@ -172,6 +172,24 @@ def _is_empty(state: State, roles: Roles) -> bool:
     return state.hosts[roles.source].stands_by and not any(state.on(roles.source))
 
 
+def _with_storage(world: World, _roles: Roles) -> None:
+    world.state.clones["images"] = frozenset(world.state.hosts)
+
+
+def _is_shut_down(state: State, roles: Roles) -> bool:
+    is_remembered = state.guests[roles.vm].shutdown_mark is not None
+    return is_remembered and not any(guest.runs_on for guest in state.guests.values())
+
+
+def _is_off(state: State, roles: Roles) -> bool:
+    return _is_shut_down(state, roles) and not any(host.alive for host in state.hosts.values())
+
+
+def _is_started(state: State, roles: Roles) -> bool:
+    guests = state.guests.values()
+    return all(bool(g.runs_on) != (g.id == roles.stopped) and not g.shutdown_mark for g in guests)
+
+
 def has_booted(state: State, roles: Roles) -> bool:
     return state.hosts[roles.source].boots > 1
 
@@ -181,6 +199,12 @@ _FITNESS = "id={vm}-(migrate_|meta-allow-migrate)"
 _RESOURCE = r"^(?!.*(vmferry-|name=maintenance)).*\b{vm}\b"
 """All that names the VM, but for what is set for a while."""
 _MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE)
+_SHUT_DOWN, _MARKS = "shutdown-cluster --allow-reboot", f"{_ROLE}|name=vmferry-shutdown"
+_POWER_OFF = f"{_SHUT_DOWN} --until nodes"
+_SHUTDOWN = Operation(_SHUT_DOWN, _is_shut_down, _MARKS, _with_storage, goes_on=_SHUT_DOWN)
+_CLUSTER_START = Operation(
+    "start-cluster", _is_started, _MARKS, _with_storage, _SHUT_DOWN, "start-cluster"
+)
 _LISTED = {
     "migrate": _MIGRATION,
     "move": replace(_MIGRATION, line="move {vm} {target}"),
@@ -267,6 +291,10 @@ _LISTED = {
         goes_on="rolling-reboot --continue",
         bare=(_STANDBY, _FENCE, _UNSTANDBY),
     ),
+    "shutdown-cluster": _SHUTDOWN,
+    "shutdown-nodes": replace(_SHUTDOWN, line=_POWER_OFF, goal=_is_off, goes_on=_POWER_OFF),
+    "start-cluster": _CLUSTER_START,
+    "start-nodes": replace(_CLUSTER_START, earlier=f"{_SHUT_DOWN} --until pacemaker"),
     "fix": Operation("fix {vm}", _is_fit, _FITNESS, _bare),
     "fix-undo": Operation("undo", lambda s, r: not _is_fit(s, r), _FITNESS, _bare, "fix {vm}"),
     "adopt": Operation("adopt {vm}", _is_adopted, _RESOURCE, _without_resource),

@@ -19,6 +19,7 @@ from tui.actions.domain import DOMAIN_XML, DomainAction
 from tui.actions.evacuation import EVACUATE, EvacuateAction
 from tui.actions.logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.move import PICK_UP
+from tui.actions.power import SHUT_DOWN_CLUSTER, START_CLUSTER, ShutdownAction, StartAction
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.rescue import ABORT, GUARD, RescueAction
 from tui.actions.services import Services
@@ -50,6 +51,8 @@ ACTIONS = (
                                                         seen=g.session_events.before_standby)),
     Registration(BALANCE, lambda g: BalanceAction(g.runner, g.queue)),
     Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue, g.reboot)),
+    Registration(SHUT_DOWN_CLUSTER, lambda g: ShutdownAction(g.runner, g.queue)),
+    Registration(START_CLUSTER, lambda g: StartAction(g.runner, g.queue)),
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),

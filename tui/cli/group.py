@@ -28,7 +28,13 @@ SECTIONS = {
         *("clear", "cleanup", "refresh", "manage", "unmanage", "fix", "adopt", "release"),
     ),
     "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
-    "Commands that change the cluster": ("rolling-reboot", "maintenance", "undo"),
+    "Commands that change the cluster": (
+        "rolling-reboot",
+        "shutdown-cluster",
+        "start-cluster",
+        "maintenance",
+        "undo",
+    ),
     "Other commands": ("console", "demo", "completion"),
 }
 """The commands as the help lists them. Each is a module of `tui.cli.commands` with a function of
@@ -44,7 +50,9 @@ HOST = (
     "cluster of the configuration file, or the cluster that this machine belongs to."
 )
 
-LATER = frozenset({"move", "console", "fix", "adopt", "release"})
+LATER = frozenset(
+    {"shutdown-cluster", "start-cluster", "move", "console", "fix", "adopt", "release"}
+)
 """Commands whose names earlier versions took for hosts. A known host keeps its name."""
 
 NOT_YET = frozenset({"record", "replay"})

@@ -57,7 +57,8 @@ from backends.model.findings import TROUBLE, Code, Finding, Report, State
 from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import all_of, moment_text
+from backends.model.shutdown import START_CLUSTER
+from backends.model.text import all_of, moment_text, some_of
 
 _Problems = tuple[Problem, ...]
 _FULL_PERCENT = 97
@@ -203,6 +204,8 @@ def _sorted(found: Iterable[_Problems]) -> Health:
 
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
+    if cluster.shutdown:
+        yield _shut_down(cluster)
     if stale is not None and stale.late:
         text = f"Pacemaker's answer is late: {stale.reason}"
         yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
@@ -218,6 +221,20 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "the cluster is in maintenance mode")
     if cluster.fencing_enabled is False:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "fencing is off")
+
+
+def _shut_down(cluster: Cluster) -> Problem:
+    marks = cluster.shutdown
+    vms = [vm for each in marks.resources if (vm := cluster.vm(each.resource))]
+    stopped = [vm.id for vm in vms if vm.is_disabled]
+    names = stopped or [*(e.node for e in marks.nodes), *(e.resource for e in marks.resources)]
+    return Problem(
+        Grade.ERROR if stopped or cluster.stale_pacemaker() else Grade.WARNING,
+        ProblemKind.SHUT_DOWN,
+        f"{marks}; `{START_CLUSTER}` {'starts' if stopped else 'restores the settings of'} "
+        f"{some_of(names)}",
+        steps=(Step("start the cluster", START_CLUSTER),),
+    )
 
 
 def _no_quorum(cluster: Cluster) -> Problem:

@@ -41,6 +41,7 @@ class ProblemKind(StrEnum):
     """What a problem is about, the most urgent first, and so each cause before what follows from
     it. Its value is the problem's `code` in JSON."""
 
+    SHUT_DOWN = "shut-down"
     SILENCE = "pacemaker-silent"
     MISPLACED = "misplaced"
     """A guest that runs twice, or elsewhere than Pacemaker has recorded."""

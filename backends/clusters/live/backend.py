@@ -16,7 +16,7 @@ from backends.analysis.preconditions import why_unsupported
 from backends.backend import Backend, Console
 from backends.clusters.hypervisor.watcher import Watcher, load_client
 from backends.clusters.live.config_files import search_configs
-from backends.clusters.live.fetch import load_parser
+from backends.clusters.live.fetch import fetch_saved_state, load_parser
 from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
 from backends.clusters.live.sightings import Sightings
 from backends.clusters.live.signs import Signs
@@ -24,10 +24,11 @@ from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
-from backends.model.errors import Refused, Unreachable, VmferryError, is_denial
+from backends.model.errors import ClusterStopped, Refused, Unreachable, VmferryError, is_denial
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.record import Life
 from backends.model.replace import replace
+from backends.model.shutdown import START_CLUSTER
 from backends.pacemaker import domains
 from backends.pacemaker.agents import KNOWN, Agents
 
@@ -49,6 +50,7 @@ LONGEST_REST_S = 0.15
 LISTENS_AFTER_S = 0.5
 """The watch for changes starts at most about this long after `open`. It prints the CIB's version
 first, which reveals any change that came before."""
+_BOOT_ID = "/proc/sys/kernel/random/boot_id"
 _GONE_S = 0.1
 """A one-off query closes the backend within this time after its answer."""
 
@@ -136,13 +138,26 @@ class LiveBackend(Backend):
     async def open(self) -> None:
         self._tasks.append(asyncio.create_task(asyncio.to_thread(self._load)))
         try:
-            await self._host_pool.start_with(self._pacemaker_watcher.open)
+            await self._read_first_state()
         except BaseException:
             await self._disconnect()
             self._connect()  # so that the next attempt starts afresh
             raise
         listeners = (self._listen(), self._listen_to_libvirt(), self._signs.follow())
         self._tasks += map(asyncio.create_task, listeners)
+
+    async def _read_first_state(self) -> None:
+        try:
+            await self._host_pool.start_with(self._pacemaker_watcher.open)
+        except ClusterStopped as error:
+            saved = await fetch_saved_state(await self._host_pool.first_reachable(), self.agents)
+            if saved is None or not saved.cluster.shutdown:
+                raise
+            if not self.accepts_shutdown:
+                what = f"{error.what}, since {saved.cluster.shutdown}"
+                fix = f"`{START_CLUSTER}` starts it again"
+                raise ClusterStopped(what, where=error.where, fix=fix) from error
+            await self._pacemaker_watcher.open_saved(saved, error)
 
     def _load(self) -> None:
         """Import what is needed once a node has answered, while waiting for that answer."""
@@ -234,9 +249,16 @@ class LiveBackend(Backend):
 
     def own_boot_id(self) -> str | None:
         try:
-            return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+            return Path(_BOOT_ID).read_text().strip()
         except OSError:  # not Linux
             return None
+
+    async def entry_boot_id(self) -> str | None:
+        try:
+            answer = await (await self._host_pool.first_reachable()).run(("cat", _BOOT_ID))
+        except VmferryError:
+            return None
+        return answer.stdout.decode(errors="replace").strip() or None
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         watcher = self._watchers.get(node)
@@ -244,6 +266,8 @@ class LiveBackend(Backend):
         return await self._questions.collect(node, probes, libvirt_hangs=hangs)
 
     async def with_domains(self) -> Cluster:
+        if self.cluster.shutdown and self._silence is not None:
+            return self.cluster  # both are asked of a node that runs Pacemaker
         if self._naming is not None:
             await asyncio.wait([self._naming])
         async for cluster in self.states():

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.ssh import Host
+from backends.model.cluster import NodeState
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
@@ -51,6 +52,7 @@ systems have xz, but POSIX does not promise it."""
 
 COMMAND = ("sh", "-c", SCRIPT, "vmferry-read")
 PACKED = (*COMMAND, "packed")
+SAVED = ("sh", "-c", f"export CIB_file=/var/lib/pacemaker/cib/cib.xml{SCRIPT}", "vmferry-read")
 PACKED_FROM_BYTES = 65536
 """Size of the CIB from which the answer is compressed with xz. sshd's own compression makes a
 smaller one as small. Before the first answer the size is unknown, and may be large."""
@@ -94,6 +96,21 @@ async def fetch_state(
             raise
         if state.proven or attempts == ATTEMPTS:
             return replace(state, attempts=attempts)
+
+
+async def fetch_saved_state(host: Host, agents: Agents) -> PacemakerState | None:
+    """Read the CIB that a stopped Pacemaker has left on disk; `None` if that fails. It has no
+    status, so all nodes are shown as offline."""
+    try:
+        answers = split_answers(await host.run(SAVED))
+        state = await run_in_thread(load_parser(), host.name, answers, agents, None)
+    except VmferryError:
+        return None
+    nodes = tuple(
+        replace(each, state=NodeState.OFFLINE, unclean=False, is_dc=False)
+        for each in state.cluster.nodes
+    )
+    return replace(state, cluster=replace(state.cluster, nodes=nodes, dc=None, quorum=None))
 
 
 async def _run_script(host: Host, packed: bool) -> CommandResult:

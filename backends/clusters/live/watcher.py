@@ -120,6 +120,15 @@ class PacemakerWatcher:
             await cancel(introduction)
         await self._accept(host, replace(reading, host=node) if node else reading)
 
+    async def open_saved(self, saved: PacemakerState, error: ClusterStopped) -> None:
+        """Start with any node of a saved CIB that runs Pacemaker, or else with that CIB."""
+        self._reading = saved
+        try:
+            await self._accept(*await self._fail_over())
+        except VmferryError:
+            self._on_state(saved)
+            self._on_error(error, False)
+
     def look(self) -> None:
         """Read soon, because vmferry has changed something."""
         self._changed.set()

@@ -89,9 +89,10 @@ class SimulatedBackend(Backend):
 
     async def open(self) -> None:
         """Publish the first state, and let time pass."""
-        with self.commands.record(
-            self.queried_node(), "crm_mon --one-shot --output-as=xml"
-        ) as recorder:
+        alive = [host.name for host in self.world.state.hosts.values() if host.alive]
+        is_stopped = self.accepts_shutdown and alive and self.world.cluster().shutdown
+        node = alive[0] if is_stopped else self.queried_node()
+        with self.commands.record(node, "crm_mon --one-shot --output-as=xml") as recorder:
             await self.pause(_COMMAND_S)
             recorder.exit_status = 0
         self._states.reopen()
@@ -301,6 +302,8 @@ class _Writer(Writer):
             if host is None or not host.alive:
                 raise Unreachable("no route to host", where=node, fix="is the node running?")
             answer = backend.world.execute(command.argv, node, stdin=command.stdin)
+            while command.argv[:2] == ("systemctl", "stop") and host.shutting_down:
+                await backend.pause(TICK_S)
             recorder.exit_status = answer.exit_status
             recorder.stdin, recorder.stdout, recorder.stderr = b"", answer.stdout, answer.stderr
         if answer.exit_status != 0:

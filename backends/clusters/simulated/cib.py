@@ -14,6 +14,7 @@ from backends.clusters.simulated.probes import config_file, is_valid_in_xml
 from backends.clusters.simulated.resources import FENCING, instance_of
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, State
 from backends.model.cluster import ConstraintKind, Operation
+from backends.model.shutdown import SHUTDOWN
 
 _MONITORED_EVERY_MS = 10_000
 
@@ -171,6 +172,8 @@ def _list_meta(guest: Guest) -> dict[str, str]:
     meta = {"allow-migrate": "true"} if guest.allow_migrate else {}
     if guest.target_role is not None:
         meta["target-role"] = guest.target_role
+    if guest.shutdown_mark is not None:
+        meta[SHUTDOWN] = guest.shutdown_mark
     if guest.maintenance and "maintenance" not in guest.inherited:
         meta["maintenance"] = guest.maintenance_spelling
     if not guest.managed and "is-managed" not in guest.inherited:
@@ -178,8 +181,8 @@ def _list_meta(guest: Guest) -> dict[str, str]:
     return meta
 
 
-ACTED_ON = ("maintenance", "target-role", "is-managed", "allow-migrate")
-"""The meta attributes that a patch may set, and on which the scheduler acts."""
+ACTED_ON = ("maintenance", "target-role", "is-managed", "allow-migrate", SHUTDOWN)
+"""The meta attributes that a patch may set, and that the state keeps."""
 
 
 def _without(pairs: Mapping[str, str], names: Collection[str]) -> dict[str, str]:

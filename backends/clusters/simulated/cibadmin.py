@@ -104,6 +104,8 @@ def _change_constraint(state: State, change: Element) -> list[Guest]:
 
 
 def _set_rule(state: State, rule: Element) -> list[Guest]:
+    if (old := state.rules.get(rule.get("id", ""))) is not None:
+        _follow_rule(state, fromstring(old), holds=False)
     state.rules = {**state.rules, rule.get("id", ""): tostring(rule)}
     return _follow_rule(state, rule, holds=True)
 
@@ -116,7 +118,8 @@ def _follow_rule(state: State, rule: Element, *, holds: bool) -> list[Guest]:
     elif rule.get("kind") == "Serialize":
         guest.waits_for = rule.get("first") if holds else None
     elif node := rule.get("node"):
-        guest.preferences = {**guest.preferences, node: holds * (score_of(rule.get("score")) or 0)}
+        score = (score_of(rule.get("score")) or 0) * (1 if holds else -1)
+        guest.preferences = {**guest.preferences, node: guest.preferences.get(node, 0) + score}
     return [guest]
 
 

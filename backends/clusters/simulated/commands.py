@@ -16,6 +16,7 @@ from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage,
 from backends.model.cluster import Author, ConstraintKind
 from backends.model.commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
 from backends.model.replace import replace
+from backends.model.shutdown import SHUTDOWN
 
 OK = 0
 USAGE = 64
@@ -269,6 +270,8 @@ def _meta(state: State, guest: Guest, name: str, value: str | None) -> CommandRe
         guest.managed = true or value is None
     elif name == "target-role":
         guest.target_role = value
+    elif name == SHUTDOWN:
+        guest.shutdown_mark = value
     if value is None:
         resources.inherit(state, guest, name)
     return _configured(state, guest)
@@ -349,10 +352,23 @@ def _reboot(state: State, _words: list[str], node: str | None) -> CommandResult:
 
 def _systemctl(state: State, words: list[str], node: str | None) -> CommandResult:
     host = state.hosts.get(node or "")
-    if host is None or words[:1] != ["start"] or "pacemaker" not in words:
-        return _no(1, "systemctl: only the start of pacemaker is known here")
-    if not host.online:
-        node_faults.start_cluster(state, host)
+    if host is None:
+        return _no(1, "systemctl: no node was named")
+    match words:
+        case ["start", *units] if "pacemaker" in units:
+            if not host.online:
+                node_faults.start_cluster(state, host)
+        case ["start", "corosync"]:
+            host.has_corosync = not host.online
+        case ["stop", "pacemaker" | "corosync" as unit]:
+            host.has_corosync = unit == "pacemaker" and (host.online or host.has_corosync)
+            node_faults.stop_pacemaker(state, host.name)
+        case ["enable" | "disable" as verb, "pacemaker"]:
+            host.cluster_enabled = verb == "enable"
+        case ["poweroff"]:
+            node_faults.power_off(state, host.name)
+        case _:
+            return _no(1, f"systemctl: {' '.join(words)} is not known here")
     return CommandResult(OK)
 
 

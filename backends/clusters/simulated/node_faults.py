@@ -21,6 +21,10 @@ def kill(state: State, node: str) -> None:
     host = state.hosts[node]
     if not host.alive:
         return
+    if state.dc is None and host.has_left and not any(state.on(node)):
+        power_off(state, node)  # no Pacemaker is left to notice
+        return
+    host.has_corosync = False
     for guest in state.guests.values() if node == state.dc else ():
         if guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO:
             guest.activity.is_asked_again = True
@@ -75,6 +79,10 @@ def boot(state: State, node: str) -> None:
 
 
 def start_cluster(state: State, host: Host) -> None:
+    if not any(each.online or each.unclean for each in state.hosts.values()):
+        for each in state.hosts.values():
+            each.is_unseen = True
+    host.has_corosync = host.is_unseen = False
     host.online, host.pending, host.next_at = True, True, state.now + JOINING_S
     log_events.node_joined(state, host)
     state.happened()
@@ -116,11 +124,27 @@ def reboot(state: State, node: str) -> None:
         kill(state, node)
         return
     host.alive, host.online, host.pending, host.lost_at = False, False, False, state.now
-    host.shutting_down = False
+    host.shutting_down = host.has_corosync = False
     for guest in state.guests.values():
         op_history.delete_history(state, guest, node)
     host.next_at = None if host.stays_off else state.now + BOOTING_S
     state.happened()
+
+
+def power_off(state: State, node: str) -> None:
+    """Shut the node down as for a reboot, and leave it off."""
+    reboot(state, node)
+    _end_unknown_guests(state, node)
+    if not state.hosts[node].unclean:
+        state.hosts[node].next_at = None
+
+
+def _fence_unseen(state: State) -> None:
+    """Do the startup fencing, once there is quorum."""
+    for host in state.hosts.values() if state.quorum else ():
+        if host.is_unseen and not host.has_corosync:
+            host.is_unseen, host.alive = False, True
+            kill(state, host.name)
 
 
 def fence_on_request(state: State, node: str) -> bool:
@@ -168,6 +192,7 @@ def step(state: State) -> None:
         elif host.pending:
             host.next_at, host.pending = None, False
             _probe_all(state, host)
+            _fence_unseen(state)
             state.happened()
         elif not host.alive and not host.unclean:
             boot(state, host.name)

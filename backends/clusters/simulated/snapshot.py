@@ -44,6 +44,7 @@ from backends.model.plan import ActionKind
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
+from backends.model.shutdown import SHUTDOWN, Shutdown, parse_shutdown
 from backends.model.vm_settings import Options, VMSettings
 from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
@@ -119,6 +120,7 @@ class SnapshotBuilder:
             fail_counts=tuple(_fail_counts(state)),
             fencing=tuple(state.fencing),
             records=tuple(_records(state, *state.records)),
+            shutdown=_shutdown(state),
             stale=tuple(_stale(state)),
             taken_at=state.now,
         )
@@ -140,6 +142,13 @@ class SnapshotBuilder:
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node
         return tuple(self._nodes.values())
+
+
+def _shutdown(state: State) -> Shutdown:
+    marks = {name: meta[SHUTDOWN] for name, meta in state.meta.items() if SHUTDOWN in meta}
+    marks |= {each.id: each.shutdown_mark for each in state.guests.values() if each.shutdown_mark}
+    hosts = (each for each in state.hosts.values() if SHUTDOWN in each.attributes)
+    return parse_shutdown(marks, {each.name: each.attributes[SHUTDOWN] for each in hosts})
 
 
 def _records(state: State, *names: str) -> Iterator[Record]:

@@ -114,6 +114,10 @@ class Host(Struct):
     """Whether it does not boot after a reboot."""
     cluster_enabled: bool = True
     """Whether Pacemaker starts when it boots."""
+    has_corosync: bool = False
+    """Whether corosync runs there without Pacemaker, so that the node still votes."""
+    is_unseen: bool = False
+    """Whether it has not joined since the cluster was started. A quorum fences such a node."""
     fence_device: FenceDevice = FenceDevice.WORKS
     attributes: dict[str, str] = field(default_factory=dict)
     """Node attributes without a meaning to Pacemaker. Replaced as a whole, never changed."""
@@ -206,6 +210,7 @@ class Guest(Struct):
     inherited: frozenset[str] = frozenset()
     """Which of `maintenance` and `is-managed` it has from its group."""
     target_role: str | None = None
+    shutdown_mark: str | None = None
     host: str | None = None
     """Where the domain runs. During a migration, this is the target from the switch-over on."""
     found_on: tuple[str, ...] = ()
@@ -366,7 +371,7 @@ class State(Struct):
     @property
     def quorum(self) -> bool:
         """More than half of the nodes, or one of two (corosync's `two_node`)."""
-        online = sum(host.online for host in self.hosts.values())
+        online = sum(host.online or host.has_corosync for host in self.hosts.values())
         return 2 * online > len(self.hosts) or (online > 0 and len(self.hosts) == 2)
 
     @property

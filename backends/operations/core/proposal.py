@@ -118,6 +118,9 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """What the audit is asked about; `None` if it has no say."""
     version: CibVersion | None = None
     """Of the CIB that it was made for; `None` if there is no time to make it again."""
+    stops_cluster: bool = False
+    """Whether it may end without Pacemaker. It then asks the nodes that no guest is left, in place
+    of the closing check."""
     is_urgent: bool = False
     """Whether a timeout is running, so that the nodes get little time to answer."""
 

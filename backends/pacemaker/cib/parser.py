@@ -19,6 +19,7 @@ from backends.model.errors import BadAnswer, NotPermitted
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.resources import Resource
+from backends.model.shutdown import NO_SHUTDOWN, SHUTDOWN, Shutdown
 from backends.model.vm_settings import VMSettings
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
@@ -26,6 +27,7 @@ from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
+from backends.pacemaker.cib.shutdown import read_shutdown
 from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.node_attributes import (
     names_of_nodes,
@@ -116,6 +118,7 @@ class Cib:
     rolling_reboots: Mapping[str, str] = field(default_factory=dict)
     """By node: the mark of the rolling reboot that is still going to reboot it."""
     records: tuple[Record, ...] = ()
+    shutdown: Shutdown = NO_SHUTDOWN
     status_digest: int = field(default=0, compare=False)
     """Identifies the status section, without its operation histories."""
     read: VMCache | None = field(default=None, compare=False, repr=False)
@@ -188,6 +191,7 @@ def parse_cib(
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
         records=read_records(root) if PREFIX.encode() in data else (),
+        shutdown=read_shutdown(root) if SHUTDOWN.encode() in data else NO_SHUTDOWN,
         status_digest=_digest_status(root),
         read=read,
         told=told,

@@ -3,13 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Mapping
 
 from msgspec import Struct
 
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.errors import (
+    Refused,
+    TimedOut,
+    Unreachable,
+    VmferryError,
+    WorkflowFailed,
+    is_denial,
+)
 from backends.model.replace import replace
 from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow
@@ -23,6 +31,7 @@ from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
+_CONNECT_EVERY_S = 5.0
 _NEXT_TIME = "the next time you open the board or run a command that changes this cluster"
 NEXT_START = f"vmferry finishes this {_NEXT_TIME}"
 NEXT_CLEANUP = f"vmferry cleans up {_NEXT_TIME}"
@@ -100,8 +109,14 @@ def invoke(
     given: ChangeOptions,
     command: str,
     body: Callable[[Invocation], Awaitable[None]],
+    *,
+    accepts_shutdown: bool = False,
+    wait_s: float = 0,
 ) -> int:
-    """Run the body of a command on its cluster. Raises `Refused` if it may not write."""
+    """Run the body of a command on its cluster. Raises `Refused` if it may not write.
+
+    `accepts_shutdown`: see `Backend`. `wait_s`: how long to wait for a host that is booting.
+    """
     target = session.prepare()
     if target.read_only and not given.dry_run:
         raise Refused(
@@ -110,13 +125,32 @@ def invoke(
         )
     context = Context(session.connect(target), Journal.default(), policy=target.policy)
 
+    context.backend.accepts_shutdown = accepts_shutdown
+
     async def connected() -> None:
-        async with context.backend:
+        printer = ProgressPrinter(as_json=given.as_json)
+        await _open(context.backend, printer, wait_s)
+        try:
             await context.backend.with_domains()
-            await body(Invocation(context, ProgressPrinter(as_json=given.as_json), given))
+            await body(Invocation(context, printer, given))
+        finally:
+            await context.backend.close()
 
     run(connected())
     return 0
+
+
+async def _open(backend: Backend, printer: ProgressPrinter, wait_s: float) -> None:
+    end, reported = time.monotonic() + wait_s, ""
+    while True:
+        try:
+            return await backend.open()
+        except (Unreachable, TimedOut) as error:
+            if is_denial(error) or time.monotonic() >= end:
+                raise
+            if error.text != reported:
+                printer.print_text(f"waiting for a node ({(reported := error.text)})")
+        await asyncio.sleep(_CONNECT_EVERY_S)
 
 
 async def run_workflow(

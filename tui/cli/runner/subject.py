@@ -43,6 +43,17 @@ def node_subject(backend: Backend, name: str, vms: Sequence[str] | None = None) 
     return Subject({"node": name}, state, lambda: node_state_words(backend, name))
 
 
+def cluster_subject(backend: Backend) -> Subject:
+    def state() -> dict[str, object]:
+        vms = [{"vm": vm.id, **state_of(backend, vm.id)} for vm in backend.cluster.vms]
+        return {"shut_down": bool(backend.cluster.shutdown), "vms": vms}
+
+    def words() -> str:
+        return str(backend.cluster.shutdown or "the cluster is not shut down")
+
+    return Subject({"cluster": backend.cluster.name}, state, words)
+
+
 def state_of(backend: Backend, vm_id: str) -> dict[str, object]:
     """The current state and node of the VM as JSON fields; `None` if not known."""
     vm = _current_vm(backend, vm_id)

@@ -1,0 +1,1 @@
+"""Shut the whole cluster down, and start it again."""

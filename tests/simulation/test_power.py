@@ -1,0 +1,210 @@
+"""Shuts a simulated cluster down and starts it again, as two operators would."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend, World
+from backends.clusters.simulated.domains import start_by_hand
+from backends.clusters.simulated.probes import config_file
+from backends.clusters.simulated.state import Stage
+from backends.clusters.simulated.world import TICK_S
+from backends.model.plan import ActionKind
+from backends.operations.power.readiness import plan_batches
+from simulation import clusters
+from simulation.processes import Operator, Process, own_machines
+from simulation.trial import EPOCH
+from simulation.witness import list_settings
+from support.virtual_clock import run_virtually
+
+
+class Connection(SimulatedBackend):
+    def __init__(self, site: Site) -> None:
+        super().__init__(1, 0, speed=0, scenario="calm")
+        self.world, self._site = site.world, site
+
+    async def pause(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    def own_boot_id(self) -> str | None:
+        return "own"
+
+    async def entry_boot_id(self) -> str | None:
+        return "entry"
+
+
+class Site:
+    """Three nodes, with a clone for storage. app1 starts after web1, and spare is stopped."""
+
+    def __init__(self, home) -> None:
+        self.world: World = clusters.build(0, EPOCH)[0]
+        self.state, self._home = self.world.state, home
+        self.state.clones["images"] = frozenset(self.state.hosts)
+        clusters.by_hand(self.world, "crm_resource -r db -m -p target-role -v started")
+        self.connection: Connection | None = None
+        self.kinds, self.most_starts = set(), 0
+
+    def places(self) -> dict[str, str]:
+        return {each.id: each.host for each in self.state.guests.values() if each.host}
+
+    def has_storage(self) -> bool:
+        return bool(self.world.cluster().resource("images-mount").roles)
+
+    async def vmferry(self, line: str, code: int = 0, user: str = "ann") -> Process:
+        self.connection = Connection(self)
+        operator = Operator(user, self._home / user)
+        process = Process(operator, line.split(), lambda _: self.connection)
+        running = asyncio.create_task(process.run())
+        while not running.done():
+            await asyncio.sleep(2 * TICK_S)
+            self.world.advance(2 * TICK_S)
+            busy = [each.activity for each in self.state.guests.values() if each.activity]
+            self.kinds.update(each.kind for each in busy)
+            self.most_starts = max(self.most_starts, sum(e.stage is Stage.START for e in busy))
+            await self.connection.refresh()
+        assert process.code == code, process.output["stderr"]
+        return process
+
+
+def on_site(test):
+    """Run an asynchronous test with a `Site` in place of `tmp_path`."""
+
+    @functools.wraps(test)
+    def run(tmp_path, **more):
+        site = Site(tmp_path)
+        with own_machines(tmp_path):
+            run_virtually(test(site, **more), site.state.now)
+
+    site, *rest = inspect.signature(test).parameters.values()
+    run.__signature__ = inspect.Signature([site.replace(name="tmp_path"), *rest])
+    return run
+
+
+def list_sent(process: Process, *verbs: str) -> list[str]:
+    return [each["text"] for each in process.events("progress") if each["text"].startswith(verbs)]
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+@on_site
+async def test_another_operator_restores_everything_although_a_node_is_late(site, is_enabled):
+    hosts = site.state.hosts.values()
+    for host in hosts:
+        host.cluster_enabled = is_enabled
+    before = site.places(), list_settings(site.state)
+    for depth in ("guests", "guests", "storage", "pacemaker", "nodes"):
+        await site.vmferry(f"shutdown-cluster --until {depth} --yes")
+        assert (site.places(), site.has_storage()) == ({}, depth == "guests")
+    assert not any(host.alive for host in hosts)
+    for after_s, node in ((10, "alpha"), (12, "bravo"), (90, "charlie")):
+        asyncio.get_running_loop().call_later(after_s, site.world.boot, node)
+    await site.vmferry("start-cluster --at-once 2 --yes", user="bob")
+    assert (site.places(), list_settings(site.state)) == before
+    assert (site.kinds, site.most_starts) == ({ActionKind.STOP, ActionKind.START}, 2)
+    assert not site.state.fencing
+    assert {host.cluster_enabled for host in hosts} == {is_enabled}
+    assert "nothing to do" in (await site.vmferry("start-cluster --yes")).last_line
+
+
+@on_site
+async def test_pacemaker_stops_before_corosync_and_the_own_node_goes_last(site):
+    site.state.hosts["charlie"].tells["boot id"] = "own"
+    site.state.hosts["alpha"].tells["boot id"] = "entry"
+    ended = await site.vmferry("shutdown-cluster --until nodes --yes --json")
+    units = [text.split()[1] for text in list_sent(ended, "stop pacemaker", "stop corosync")]
+    assert units == 3 * ["pacemaker"] + 3 * ["corosync"]
+    assert [text.split()[2] for text in list_sent(ended, "power")] == ["bravo", "alpha", "charlie"]
+
+
+@on_site
+async def test_status_and_check_name_the_start_and_clear_keeps_the_marks(site):
+    await site.vmferry("shutdown-cluster --yes")
+    marked = list_settings(site.state)
+    assert not site.world.cluster().records
+    for line, code in (("status", 0), ("check", 2)):
+        said = (await site.vmferry(line, code, "bob")).output["stdout"]
+        assert "was shut down by ann" in said
+        assert "start-cluster" in said
+    await site.vmferry("clear web1 --yes", user="bob")
+    assert list_settings(site.state) == marked
+
+
+@on_site
+async def test_guest_without_a_resource_is_named_and_keeps_its_storage(site):
+    start_by_hand(site.state, "scratch", "bravo")
+    plan = await site.vmferry("shutdown-cluster --dry-run")
+    assert "scratch runs on bravo without a resource" in plan.output["stdout"]
+    ended = await site.vmferry("shutdown-cluster --until nodes --yes", 1)
+    assert "scratch runs on bravo without a resource" in ended.last_line
+    assert (site.places(), site.has_storage()) == ({}, True)
+
+
+@on_site
+async def test_vm_whose_stop_would_fence_its_node_is_left_running(site):
+    site.world.stop_libvirt(node := site.places()["db"])
+    ended = await site.vmferry("shutdown-cluster --until nodes --yes", 1)
+    assert f"libvirt is down on {node}" in ended.last_line
+    assert (site.places(), site.has_storage(), site.state.fencing) == ({"db": node}, True, [])
+
+
+@pytest.mark.parametrize(
+    ("probe", "answer", "reason", "code_if_prepared"),
+    [
+        ("processes", "7 ceph-osd /usr/bin/ceph-osd\n", "Ceph runs on bravo", 0),
+        ("dlm lockspaces", "vmfs\n", "bravo still uses DLM for vmfs", 1),
+    ],
+)
+@on_site
+async def test_shutdown_ends_at_storage_outside_pacemaker(
+    site, probe, answer, reason, code_if_prepared
+):
+    site.state.hosts["bravo"].tells[probe] = answer
+    assert reason in (await site.vmferry("shutdown-cluster --until nodes --yes", 1)).last_line
+    assert not site.places()
+    assert all(host.online for host in site.state.hosts.values())
+    await site.vmferry("shutdown-cluster --until nodes --storage-prepared --yes", code_if_prepared)
+
+
+@on_site
+async def test_start_does_without_a_node_only_on_request(site):
+    before = site.places()
+    await site.vmferry("shutdown-cluster --until nodes --yes")
+    site.world.boot("alpha")
+    site.world.boot("bravo")
+    ended = await site.vmferry("start-cluster --wait 20s --yes", 1)
+    assert "waiting for charlie" in ended.last_line
+    assert not any(host.online for host in site.state.hosts.values())
+    await site.vmferry("start-cluster --without charlie --yes")
+    assert site.places().keys() == before.keys()
+    assert [each.node for each in site.state.fenced] == ["charlie"]
+
+
+@on_site
+async def test_no_vm_starts_before_the_storage_runs_on_all_nodes(site):
+    await site.vmferry("shutdown-cluster --yes")
+    site.state.clones["images"] -= {"bravo"}
+    ended = await site.vmferry("start-cluster --wait 20s --yes", 1)
+    assert "waiting for images-mount on bravo" in ended.last_line
+    assert not site.places()
+
+
+@on_site
+async def test_vm_waits_for_its_file_and_a_repeated_start_finishes(site):
+    before = site.places(), list_settings(site.state)
+    await site.vmferry("shutdown-cluster --yes")
+    tells = site.state.hosts[before[0]["web1"]].tells
+    tells["missing files"] = config_file(site.world.guest("web1"))
+    ended = await site.vmferry("start-cluster --wait 20s --yes", 1)
+    assert "did not start app1 (web1 has to start first)" in ended.last_line
+    assert site.places().keys() == {"db", "web2"}
+    del tells["missing files"]
+    await site.vmferry("start-cluster --yes")
+    assert (site.places(), list_settings(site.state)) == before
+
+
+def test_batches_follow_dependencies_and_keep_cycles_together():
+    cycle = {"a": False, "b": False, "db": False}
+    assert plan_batches(["a", "b", "db"], {"a": cycle, "b": cycle}, 1) == [["db"], ["a", "b"]]

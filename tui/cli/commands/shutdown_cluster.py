@@ -1,0 +1,78 @@
+"""`vmferry shutdown-cluster`: stop all guests, and on request the whole cluster."""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+
+import click
+
+from backends.model.shutdown import START_CLUSTER
+from backends.operations.power.shutdown import POWER_OFF, Depth, ShutdownOptions, propose_shutdown
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import cluster_subject
+from tui.cli.session import Session
+
+_INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with `{START_CLUSTER}`"
+
+
+@click.command(
+    "shutdown-cluster",
+    cls=Command,
+    short_help="Stop all guests and storage, as before a power cut.",
+    examples={
+        "vmferry shutdown-cluster --dry-run": "Show what would stop, and what is in the way",
+        "vmferry shutdown-cluster --until nodes --yes": "Power everything off, as from a UPS",
+    },
+)
+@click.option(
+    "--until",
+    type=click.Choice([each.name.lower() for each in Depth]),
+    default="storage",
+    show_default=True,
+    help="The last thing to stop.",
+)
+@click.option(
+    "--poweroff-command",
+    "command",
+    default=shlex.join(POWER_OFF),
+    show_default=True,
+    metavar="COMMAND",
+    help="Runs on each node, as root, to power it off.",
+)
+@click.option(
+    "--storage-prepared",
+    is_flag=True,
+    help="Go on although the nodes serve storage such as Ceph, which you have prepared.",
+)
+@takes_change_options(yes="Do not ask.", allow_reboot="Has no effect: --yes covers all guests.")
+def shutdown_cluster(
+    session: Session, given: ChangeOptions, until: str, command: str, storage_prepared: bool
+) -> int:
+    """Shut down all guests, then stop storage and all other resources. On request, also stop
+    Pacemaker and power the nodes off.
+
+    The cluster remembers what ran where, for `vmferry start-cluster`. The shutdown ends early at a
+    guest that Pacemaker cannot stop, or at storage that needs steps of its own. It can be
+    interrupted and repeated.
+    """
+    try:
+        words = tuple(shlex.split(command))
+    except ValueError as error:
+        raise click.UsageError(f"--poweroff-command: {error}") from None
+    if not words:
+        raise click.UsageError("--poweroff-command needs a command")
+    body = partial(_shut_down, ShutdownOptions(Depth[until.upper()], words, storage_prepared))
+    return invoke(session, given, "shutdown-cluster", body, accepts_shutdown=True)
+
+
+async def _shut_down(options: ShutdownOptions, cli: Invocation) -> None:
+    if cli.backend.cluster.stale_pacemaker() is None:
+        await cli.prepare()
+    proposal = await propose_shutdown(cli.context, options)
+    document = {"until": options.depth.name.lower(), **actions_document(proposal)}
+    subject = cluster_subject(cli.backend)
+    await cli.offer(proposal, document, subject, left_behind=lambda _: _INTERRUPTED)
