@@ -55,14 +55,28 @@ class ActionSpec(Struct, frozen=True):
     show: bool = False
     """Whether it leads the footer while it is possible; for urgent ones."""
     urgent: bool = False
-    """If the action does not suit the selection, it applies to the only migrating VM, or to the
-    only node that it suits."""
+    """If the action does not suit the selection, it applies to the only migrating or failed VM
+    that it suits, or to the only such node."""
     command: str = ""
     """The command of the command line that does the same; empty if there is none."""
     changes: bool = True
     """Whether it may change the cluster. If so, it is not offered for a moment of the past."""
     by_state: Callable[[Cluster, Selection], str | None] | None = None
     """Returns the text for a selection, if it depends on the state; `None`: `label`."""
+    takes_marks: bool = False
+    """Whether it suits several VMs. If any are marked, it applies to them and not to the cursor."""
+
+    def names(self, chosen: Selection) -> tuple[str, ...]:
+        """Return the names of everything that the action applies to."""
+        if self.takes_marks and chosen.marked:
+            return tuple(sorted(chosen.marked))
+        name = self.about.of(chosen)
+        return () if name is None else (name,)
+
+    def subject(self, chosen: Selection) -> str | None:
+        """Describe what the action applies to; `None` if nothing fits, empty for the cluster."""
+        names = self.names(chosen)
+        return f"{len(names)} marked VMs" if names[1:] else next(iter(names), None)
 
     def named(self, cluster: Cluster, chosen: Selection) -> str:
         """The text in the footer for this selection."""
@@ -101,14 +115,12 @@ def resolve_target(
     spec: ActionSpec, cluster: Cluster, chosen: Selection, suits: Callable[[Selection], bool]
 ) -> Selection:
     """What the key of an action applies to: the selection, or for an urgent action the only
-    migrating VM, or the only node that it suits."""
+    VM or node that it suits."""
     if not spec.urgent or suits(chosen):
         return chosen
     if spec.about is Scope.NODE:
         nodes = [one for node in cluster.nodes if suits(one := Selection(node.name))]
         return nodes[0] if len(nodes) == 1 else chosen
-    moving = tuple(dict.fromkeys(migration.vm for migration in cluster.migrations))
-    if len(moving) != 1:
-        return chosen
-    vm = cluster.vm(moving[0])
-    return Selection(vm.node, vm.id) if vm is not None else chosen
+    names = {each.vm for each in cluster.migrations} or {each.resource for each in cluster.failures}
+    vms = [one for vm in map(cluster.vm, names) if vm and suits(one := Selection(vm.node, vm.id))]
+    return vms[0] if len(vms) == 1 else chosen

@@ -70,3 +70,12 @@ class CommandsChanged(Message):
 
     def can_replace(self, message: Message) -> bool:
         return isinstance(message, CommandsChanged)
+
+
+@dataclass
+class Notice(Message):
+    """A short text for the message line, where it covers no card."""
+
+    text: str
+    is_warning: bool
+    timeout_s: float | None

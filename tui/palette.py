@@ -11,6 +11,7 @@ from typing import NamedTuple
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
+from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.registry import SPECS
 from tui.screens.main import MainScreen
 from tui.session.guests import ADDRESS
@@ -90,7 +91,9 @@ class ClusterCommands(Provider):
             yield _Command("Pause", "Pause the display, or resume it", screen.action_pause)
             yield _Command("Filter", "Show only some VMs", screen.action_filter)
             yield _Command("Help", "All keys and symbols", screen.action_help)
-        yield _Command("Quit", "Running migrations continue", self.app.action_quit)
+        weight = 2 * _GO_TO if [*words] in (["q"], ["q!"]) else _USUAL
+        about, others = "Running migrations continue", ("q", "q!", "exit")
+        yield _Command("Quit", about, self.app.action_quit, weight, others)
         for theme in OURS:
             yield _Command(f"Theme: {theme}", "", partial(setattr, self.app, "theme", theme))
 
@@ -107,9 +110,12 @@ def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
     all_nodes = [node.name for node in cluster.nodes]
     vms, nodes = _named([vm.id for vm in cluster.vms], words), _named(all_nodes, words)
     named = [*(Selection(vm=vm) for vm in vms), *map(Selection, nodes)]
-    for chosen in named:
-        name = chosen.vm or chosen.node or ""
-        text = escape_control(f"Go to {'VM' if chosen.vm else 'node'} {name}")
+    hosts = {each.name: node.name for node in cluster.nodes for each in node.unmanaged_domains}
+    domains = _named([*hosts], words)
+    for chosen in (*named, *(Selection(hosts[name], domain=name) for name in domains)):
+        name = chosen.vm or chosen.domain or chosen.node or ""
+        kind = "VM" if chosen.vm else "domain" if chosen.domain else "node"
+        text = escape_control(f"Go to {kind} {name}")
         weight = _GO_TO if name.casefold().startswith(words[-1]) else _USUAL
         inside = [word for word in words if word in name.casefold()]
         yield _Command(
@@ -119,9 +125,13 @@ def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
         move = partial(screen.controller.move_action.dropped, tuple(vms), node)
         text = escape_control(f"Move {vms[0]} to {node}")
         yield _Command(text, "Shows the plan first", move, _USUAL, SPECS["pick_up"].other_words)
+    reboot = screen.controller.actions[ROLLING_REBOOT.name]
+    if isinstance(reboot, RollingRebootAction) and words[1:] and cluster.history_position is None:
+        for node in nodes:
+            text, about = escape_control(f"Reboot node {node}"), "Its VMs move away first"
+            yield _Command(text, about, partial(reboot.begin, here, [node]), _USUAL, ("restart",))
     named += (Selection(resource=n) for n in _named([r.id for r in cluster.resources], words))
-    domains = [each.name for node in cluster.nodes for each in node.unmanaged_domains]
-    named += (Selection(domain=name) for name in _named(domains, words))
+    named += (Selection(domain=name) for name in domains)
     listed: set[str] = set()
     for chosen in (*named, here, *map(Selection, all_nodes if words and not nodes else ())):
         # What is not possible is listed only if it is asked for, and for this subject.
@@ -132,13 +142,15 @@ def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
                 yield command
     if here.vm is not None:
         mark = partial(screen.board.toggle, here.vm)
-        yield _Command(f"Mark: {escape_control(here.vm)}", "Marked VMs move together", mark)
+        yield _Command(f"Mark: {escape_control(here.vm)}", "Marked VMs move or stop together", mark)
+    if mark_all := getattr(screen.switcher.view.widget, "action_mark_all", None):
+        yield _Command("Mark all", "All VMs that the filter shows", mark_all)
 
 
 def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_Command]:
     """An impossible action is listed last. Choosing it says why it is not possible."""
     for spec in SPECS.values():
-        name, action = spec.about.of(chosen), screen.controller.actions[spec.name]
+        name, action = spec.subject(chosen), screen.controller.actions[spec.name]
         if name is None:
             continue
         label, run = (

@@ -12,7 +12,7 @@ from backends.model.cluster import CibVersion
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Make, Then
 from tui.dialogs.notice import Dialog, Shown
-from tui.messages import Finished, Redraw
+from tui.messages import Finished, Notice, Redraw
 from widgets.base.text import escape_control
 
 _ERROR_S = 40.0
@@ -126,6 +126,8 @@ class ScreenInterface:
             self._screen.post_message(Finished(text))
         elif title in _PARTLY:
             self._screen.post_message(Finished(f"{title}: {text}", is_whole=False))
+        elif not title and severity != "error":
+            self._screen.post_message(Notice(text, severity == "warning", timeout_s))
         else:
             self._screen.notify(
                 text, title=title, severity=severity, timeout=timeout_s, markup=False

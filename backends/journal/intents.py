@@ -147,6 +147,18 @@ class ChangeIntent(VMIntent, frozen=True, kw_only=True):
     """When the constraint that `undo` sets again expires."""
 
 
+class BatchIntent(Intent, frozen=True, kw_only=True):
+    """The same kind of change for several VMs, with one write for each step."""
+
+    kind: str = "batch"
+    changes: tuple[ChangeIntent, ...]
+    undoes: float | None = None
+
+    @property
+    def parts(self) -> tuple[Evacuee, ...]:
+        return tuple(part for change in self.changes for part in change.parts)
+
+
 class FixIntent(VMIntent, frozen=True, kw_only=True):
     kind: str = "cure"
     when: str = field(name="way")
@@ -249,6 +261,7 @@ class UnknownIntent(Intent, frozen=True, kw_only=True):
 
 KINDS: Mapping[str, type[Intent]] = {
     "move": MoveIntent,
+    "batch": BatchIntent,
     "clear": ClearIntent,
     "cure": FixIntent,
     "fit": FitIntent,

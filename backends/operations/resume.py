@@ -22,6 +22,7 @@ from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.adoption.release import RELEASE
 from backends.operations.adoption.run import ADOPTION
+from backends.operations.change.batch import BATCH
 from backends.operations.change.proposal import CHANGE
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.spec import OperationSpec
@@ -43,6 +44,7 @@ from backends.operations.unstandby import UNSTANDBY
 
 OPERATIONS: tuple[OperationSpec[Any], ...] = (
     CHANGE,
+    BATCH,
     MOVE,
     CLEAR,
     RESCUE,

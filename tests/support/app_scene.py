@@ -107,3 +107,11 @@ async def open_details(operator: Operator) -> None:
 def switch_off_protection(operator: Operator) -> None:
     """As `--no-protect` does."""
     operator.controller.runner.policy = MigrationPolicy(protect=False)
+
+
+async def choose_way_out(operator: Operator, wanted: str) -> None:
+    """Open the dialog for a stalled migration, and step to one of its choices."""
+    choices = ["Finish", "Abort", "Keep copying", "Raise"]
+    for number, choice in enumerate(choices[: choices.index(wanted) + 1]):
+        await operator.press("o" if number else "D")
+        await operator.until_sees(f"▸ {choice}", step_s=0)

@@ -6,25 +6,28 @@ change that are each other's opposite; what is selected decides which of them is
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
 from backends.model.replace import replace
-from backends.model.text import some_of
+from backends.operations.change.batch import propose_changes
 from backends.operations.change.kinds import SPECS
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Level, Proposal, Remark
 from tui.action import ActionSpec, Scope
+from tui.actions.marked import start_and_unmark
+from tui.actions.plan_editor import PlanEditor
+from tui.actions.services import Services
 from tui.dialogs.content import (
     READ_ONLY,
     Confirmation,
 )
 from tui.dialogs.proposal import proposal_dialog
-from tui.session.queue import QueueService
-from tui.session.runner import NO_NODE, NO_VM, ActionRunner
+from tui.session.runner import NO_NODE, NO_VM
 from widgets.base.selection import Selection
 
 _LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted", None))
@@ -36,26 +39,45 @@ Kinds = tuple[ChangeKind, ...]
 _CONFIRM_FENCING = (ChangeKind.CONFIRM_FENCING,)
 
 
-def _meant(cluster: Cluster, chosen: Selection, about: Scope, kinds: Kinds) -> Change | str:
-    """The change that is meant for this selection, or why none is possible."""
-    name = about.of(chosen)
-    if name is None:
-        return NO_NODE if about is Scope.NODE else NO_VM
+def _plan(
+    cluster: Cluster, kind: ChangeKind, name: str, lifetime_s: int | None = None
+) -> Change | str:
     try:
-        planned = [plan_change(cluster, kind, name) for kind in kinds]
+        return plan_change(cluster, kind, name, lifetime_s=lifetime_s)
     except Unknown as error:
         return error.what
-    return next((each for each in planned if isinstance(each, Change)), planned[-1])
+
+
+def _meant(cluster: Cluster, chosen: Selection, spec: ActionSpec, kinds: Kinds) -> Change | str:
+    """Return the first change that is possible for this selection, or why none is."""
+    planned: Change | str = NO_NODE if spec.about is Scope.NODE else NO_VM
+    for kind in kinds:
+        for name in spec.names(chosen):
+            if isinstance(planned := _plan(cluster, kind, name), Change):
+                return planned
+    return planned
+
+
+def _list_variants(kinds: Sequence[ChangeKind]) -> list[tuple[ChangeKind, str, int | None]]:
+    """Return the choices of a dialog, each with its label and its lifetime."""
+    variants: list[tuple[ChangeKind, str, int | None]] = []
+    for kind in kinds:
+        label = SPECS[kind].label if kinds[1:] else ""
+        lifetimes = (
+            _LIFETIMES if kind in (ChangeKind.BAN, ChangeKind.PREFER) else [("instead", None)]
+        )
+        variants += ((kind, f"{label} {text}".strip(), seconds) for text, seconds in lifetimes)
+    return variants
 
 
 def _spec(name: str, about: Scope, kinds: Kinds, tooltip: str, key: str) -> ActionSpec:
     """An action whose label is that of the change that is meant."""
 
     def label(cluster: Cluster, chosen: Selection) -> str | None:
-        change = _meant(cluster, chosen, about, kinds)
+        change = _meant(cluster, chosen, spec, kinds)
         return SPECS[change.kind].label if isinstance(change, Change) else None
 
-    return ActionSpec(
+    spec = ActionSpec(
         name,
         SPECS[kinds[0]].label,
         tooltip,
@@ -63,7 +85,9 @@ def _spec(name: str, about: Scope, kinds: Kinds, tooltip: str, key: str) -> Acti
         key,
         urgent=kinds == _CONFIRM_FENCING,
         by_state=label,
+        takes_marks=about in (Scope.VM, Scope.RESOURCE),
     )
+    return spec
 
 
 _ROWS: tuple[tuple[str, Scope, Kinds, str, str], ...] = (
@@ -168,18 +192,17 @@ CHANGES = tuple(
 
 
 class ChangeAction:
-    """Makes the `Change` that is meant for the selection."""
+    """Makes the `Change` that is meant for the marked VMs, or else for the selection."""
 
-    def __init__(self, runner: ActionRunner, queue: QueueService, offered: OfferedChange) -> None:
-        self._runner = runner
-        self._queue = queue
-        self._about = offered.spec.about
+    def __init__(self, services: Services, offered: OfferedChange) -> None:
+        self._services, self._runner, self._queue = services, services.runner, services.queue
+        self._spec = offered.spec
         self._kinds = offered.kinds
 
     def _meant(self, cluster: Cluster, chosen: Selection) -> Change | str:
         if self._runner.read_only:
             return READ_ONLY
-        return _meant(cluster, chosen, self._about, self._kinds)
+        return _meant(cluster, chosen, self._spec, self._kinds)
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return isinstance(self._meant(cluster, chosen), Change)
@@ -193,27 +216,25 @@ class ChangeAction:
         if isinstance(planned, str):
             self._runner.warn(planned)
             return
-        kind, name = planned.kind, planned.name
+        backend, names = self._runner.backend, self._spec.names(chosen)
+        firsts = (_meant(backend.cluster, chosen, self._spec, (kind,)) for kind in self._kinds)
+        kinds = [each.kind for each in firsts if isinstance(each, Change)]
+        kinds = kinds if names[1:] else kinds[:1]
+        variants, start = _list_variants(kinds), partial(start_and_unmark, self._services, names)
+        editor = PlanEditor(self._runner)
 
         async def make(variant: int) -> Confirmation:
-            backend, limited = self._runner.backend, kind in (ChangeKind.BAN, ChangeKind.PREFER)
-            lifetime_s = _LIFETIMES[variant][1] if limited else None
-            change = self._queue.objection() or plan_change(
-                backend.cluster, kind, name, lifetime_s=lifetime_s
-            )
-            proposal = await propose_change(self._runner.context, change)
-            return replace(
-                proposal_dialog(_mention_marks(proposal, chosen), self._runner.start),
-                option=_LIFETIMES[(variant + 1) % len(_LIFETIMES)][0] if limited else None,
-                variants=len(_LIFETIMES),
-            )
+            self._queue.require_free()
+            kind, _, lifetime_s = variants[variant]
+            changes = {name: _plan(backend.cluster, kind, name, lifetime_s) for name in names}
+            if names[1:]:
+                dialog = editor.dialog(await propose_changes(editor.context, changes), start)
+            else:
+                proposal = await propose_change(self._runner.context, changes[names[0]])
+                dialog = proposal_dialog(proposal, start)
+            option = variants[(variant + 1) % len(variants)][1] if variants[1:] else None
+            return replace(dialog, option=option, variants=len(variants))
 
-        self._runner.propose(SPECS[kind].title.format(name), make)
-
-
-def _mention_marks(proposal: Proposal[Change], chosen: Selection) -> Proposal[Change]:
-    others = sorted(chosen.marked - {proposal.name})
-    if not (others and proposal.plan.vm):
-        return proposal
-    text = f"Only {proposal.name}. The marks on {some_of(others)} count for moves alone."
-    return replace(proposal, effects=(Remark(text, Level.CAUTION), *proposal.effects))
+        subject = self._spec.subject(chosen) if names[1:] else planned.name
+        either = f"{' or '.join(SPECS[kind].label for kind in kinds).capitalize()}: {subject}"
+        self._runner.propose(either if kinds[1:] else SPECS[kinds[0]].title.format(subject), make)

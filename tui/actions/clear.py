@@ -5,13 +5,16 @@ from __future__ import annotations
 from functools import partial
 
 from backends.model.cluster import Cluster
-from backends.operations.move.clear import find_abandoned, propose_clear
+from backends.operations.move.clear import find_abandoned, propose_clear, propose_clears
 from tui.action import ActionSpec, Scope
+from tui.actions.marked import start_and_unmark
+from tui.actions.plan_editor import PlanEditor
+from tui.actions.services import Services
 from tui.dialogs.content import (
     Confirmation,
 )
 from tui.dialogs.proposal import proposal_dialog
-from tui.session.runner import NO_VM, ActionRunner
+from tui.session.runner import NO_VM
 from widgets.base.selection import Selection
 
 CLEAR = ActionSpec(
@@ -20,35 +23,37 @@ CLEAR = ActionSpec(
     "Remove the constraints left by moves (shows a preview first)",
     Scope.VM,
     key="c",
+    takes_marks=True,
 )
 
 
 class ClearAction:
     """Removes the constraints that moves left on a VM, whoever made the moves."""
 
-    def __init__(self, runner: ActionRunner) -> None:
-        self._runner = runner
+    def __init__(self, services: Services) -> None:
+        self._services, self._runner = services, services.runner
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        vm = cluster.vm(chosen.vm) if chosen.vm is not None else None
-        return vm is not None and bool(vm.constraints or find_abandoned(cluster, vm.id))
+        vms = filter(None, map(cluster.vm, CLEAR.names(chosen)))
+        return any(vm.constraints or find_abandoned(cluster, vm.id) for vm in vms)
 
     def objection(self, chosen: Selection) -> str | None:
-        vm = self._runner.selected_vm(chosen)
-        if vm is None:
+        if (subject := CLEAR.subject(chosen)) is None:
             return NO_VM
         suits = self.suits(self._runner.backend.cluster, chosen)
-        return None if suits else f"no move has left a constraint on {vm.id}"
+        return None if suits else f"no move has left a constraint on {subject}"
 
     def begin(self, chosen: Selection) -> None:
-        vm = self._runner.vm_or_warn(chosen)
-        if vm is None:
-            return
         if reason := self.objection(chosen):
-            self._runner.ui.notify(reason)
-        else:
-            heading = f"Remove the leftover constraints of {vm.id}"
-            self._runner.propose(heading, partial(self._make, vm.id))
+            self._runner.warn(reason)
+            return
+        vms = CLEAR.names(chosen)
+        start = partial(start_and_unmark, self._services, vms)
+        editor = PlanEditor(self._runner)
 
-    async def _make(self, vm: str, _variant: int) -> Confirmation:
-        return proposal_dialog(await propose_clear(self._runner.context, vm), self._runner.start)
+        async def make(_variant: int) -> Confirmation:
+            if vms[1:]:
+                return editor.dialog(await propose_clears(editor.context, vms), start)
+            return proposal_dialog(await propose_clear(self._runner.context, vms[0]), start)
+
+        self._runner.propose(f"Remove the leftover constraints of {CLEAR.subject(chosen)}", make)

@@ -1,4 +1,4 @@
-"""The menu of actions for what is selected. Impossible ones are listed too, with the reason."""
+"""The menu of the actions that suit the selection. One that has to wait says why."""
 
 from __future__ import annotations
 
@@ -85,14 +85,19 @@ class ActionMenu(Modal[str]):
         )
 
     def _groups(self) -> dict[str, list[ActionSpec]]:
-        """The actions by what they act on: the VM, its node, the cluster."""
+        """Group the actions by their subject: the marked VMs, the VM, its node, the cluster."""
         chosen = self._chosen
-        subjects = (chosen.vm, chosen.resource, chosen.domain, chosen.node, "")
+        specs = [spec for spec in SPECS.values() if self._applies(self._actions[spec.name])]
+        marked = (spec.subject(chosen) for spec in specs if spec.takes_marks)
+        subjects = (*marked, chosen.vm, chosen.resource, chosen.domain, chosen.node, "")
         return {
-            subject or "cluster": [s for s in SPECS.values() if s.about.of(chosen) == subject]
-            for subject in subjects
-            if subject is not None
+            subject or "cluster": group
+            for subject in dict.fromkeys(subjects)
+            if subject is not None and (group := [s for s in specs if s.subject(chosen) == subject])
         }
+
+    def _applies(self, action: Action) -> bool:
+        return action.suits(self._cluster, self._chosen) or not action.objection(self._chosen)
 
     def _options(self, specs: Sequence[ActionSpec]) -> Iterator[Option]:
         """Possible actions first, and of those the daily ones, which have keys."""
@@ -118,7 +123,7 @@ class ActionMenu(Modal[str]):
             self.app.simulate_key("down" if event.key == "j" else "up")
         for spec in SPECS.values():
             named = bool(event.character) and event.character in (spec.key, spec.view_key)
-            if named and spec.about.of(self._chosen) is not None:
+            if named and spec.subject(self._chosen) is not None:
                 event.stop()
                 if self._actions[spec.name].objection(self._chosen) is None:
                     self.dismiss(spec.name)

@@ -40,6 +40,7 @@ PICK_UP = ActionSpec(
     Scope.VM,
     view_key="m",
     command="migrate",
+    takes_marks=True,
 )
 """The board binds its key, because only the board has nodes to drop a VM on."""
 _GROUP = "preview"
@@ -50,11 +51,7 @@ _REST_S = 0.4
 class DragBoard(Protocol):
     """What the board offers for a drag."""
 
-    @property
-    def marked(self) -> frozenset[str]: ...
-
-    def toggle(self, vm: str) -> None:
-        """Mark a VM, or remove its mark."""
+    def unmark(self, vms: Iterable[str]) -> None: ...
 
     def pick_up(self, vm: str) -> None: ...
 
@@ -96,10 +93,10 @@ class MoveAction:
         return True
 
     def objection(self, chosen: Selection) -> str | None:
-        return None if self._runner.selected_vm(chosen) is not None else NO_VM
+        return None if chosen.marked or self._runner.selected_vm(chosen) else NO_VM
 
     def begin(self, chosen: Selection) -> None:
-        vm = self._runner.vm_or_warn(chosen)
+        vm = self._runner.vm_or_warn(Selection(vm=chosen.to_take()))
         if vm is not None:
             self._board.pick_up(vm.id)
 
@@ -192,10 +189,7 @@ class MoveAction:
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
     def _move(self, proposal: MoveProposal) -> None:
-        for vm in self._board.marked.intersection(
-            [vm for each in proposal.verdicts for vm in each.vms]
-        ):
-            self._board.toggle(vm)
+        self._board.unmark(vm for each in proposal.verdicts for vm in each.vms)
         self._queue.enqueue(proposal)
 
 

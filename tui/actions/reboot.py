@@ -117,7 +117,8 @@ class RollingRebootAction:
     def objection(self, chosen: Selection) -> str | None:
         return _RUNS if self._reboot.action is not None else self._queue.objection(alone=True)
 
-    def begin(self, chosen: Selection) -> None:
+    def begin(self, chosen: Selection, nodes: Sequence[str] = ()) -> None:
+        """Open the plan, with only these nodes ticked if any are given."""
         runner = self._runner
         if self._reboot.action is not None:
             runner.warn(_RUNS)
@@ -127,7 +128,9 @@ class RollingRebootAction:
             make = partial(
                 self._make,
                 _Draft(
-                    new_mark(), Choices(*members(runner.backend.cluster)), runner.policy.protect
+                    new_mark(),
+                    Choices(*nodes or members(runner.backend.cluster)),
+                    runner.policy.protect,
                 ),
             )
             runner.propose("Reboot the nodes one after the other", make)

@@ -38,7 +38,7 @@ class Registration(NamedTuple):
 
 
 def change_action(offered: OfferedChange, given: Services) -> Action:
-    return ChangeAction(given.runner, given.queue, offered)
+    return ChangeAction(given, offered)
 
 
 ACTIONS = (
@@ -56,7 +56,7 @@ ACTIONS = (
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),
-    Registration(CLEAR, lambda g: ClearAction(g.runner)),
+    Registration(CLEAR, ClearAction),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
     Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),

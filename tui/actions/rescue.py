@@ -72,7 +72,6 @@ GUARD = ActionSpec(
     "Guard",
     "Guard the migration: then its timeout does not restart the guest",
     Scope.VM,
-    key="g",
     urgent=True,
 )
 

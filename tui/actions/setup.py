@@ -11,8 +11,10 @@ from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.operations.adoption.release import propose_release
 from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.fixes.fit import propose_fit
+from backends.operations.fixes.fit import propose_fit, propose_fits
 from tui.action import ActionSpec, Scope
+from tui.actions.marked import start_and_unmark
+from tui.actions.plan_editor import PlanEditor
 from tui.actions.services import Services
 from tui.dialogs.content import Confirmation
 from tui.dialogs.proposal import proposal_dialog
@@ -33,7 +35,9 @@ async def _propose_adoption(context: Context, domain: str) -> AnyProposal:
     return await propose_adoption(context, domain, Wishes())
 
 
-_FIX = ActionSpec("fix", "Fix", "Set what the VM lacks to migrate live", Scope.VM, "f")
+_FIX = ActionSpec(
+    "fix", "Fix", "Set what the VM lacks to migrate live", Scope.VM, "f", takes_marks=True
+)
 _ADOPT = ActionSpec("adopt", "Adopt", "Put the domain under Pacemaker (import)", Scope.DOMAIN, "I")
 _RELEASE = ActionSpec(
     "release", "Release", "Take the VM out of Pacemaker; its guest runs on", Scope.VM
@@ -47,6 +51,7 @@ SETUPS = (
 
 class SetupAction:
     def __init__(self, setup: Setup, services: Services) -> None:
+        self._services = services
         self._spec, self._propose = setup.spec, setup.propose
         self._runner, self._queue, self._doctor = services.runner, services.queue, services.doctor
 
@@ -54,16 +59,25 @@ class SetupAction:
         return self.objection(chosen) is None
 
     def objection(self, chosen: Selection) -> str | None:
-        return None if self._spec.about.of(chosen) else f"Select a {self._spec.about.value} first."
+        return None if self._spec.subject(chosen) else f"Select a {self._spec.about.value} first."
 
     def begin(self, chosen: Selection) -> None:
-        if name := self._spec.about.of(chosen):
-            self._runner.propose(f"{self._spec.label} {name}", partial(self._make, name))
+        if name := self._spec.subject(chosen):
+            self._runner.propose(
+                f"{self._spec.label} {name}",
+                partial(self._make, self._spec.names(chosen), PlanEditor(self._runner)),
+            )
 
-    async def _make(self, name: str, _variant: int) -> Confirmation:
+    async def _make(
+        self, names: tuple[str, ...], editor: PlanEditor, _variant: int
+    ) -> Confirmation:
         self._queue.require_free(alone=True)
-        return proposal_dialog(await self._propose(self._runner.context, name), self._start)
+        if names[1:]:  # only a fix takes marks
+            start = partial(start_and_unmark, self._services, names, then=self._doctor.examine)
+            return editor.dialog(await propose_fits(editor.context, names), start)
+        return proposal_dialog(await self._propose(self._runner.context, names[0]), self._start)
 
     def _start(self, proposal: AnyProposal) -> None:
+        self._services.board.unmark([proposal.name])
         action = replace(running_action(proposal), vms=(proposal.name,))
         self._runner.start(proposal, self._doctor.examine, action)

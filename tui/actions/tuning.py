@@ -43,7 +43,7 @@ from widgets.base.selection import Selection
 DOWNTIME = ActionSpec(
     "downtime",
     "Force switchover",
-    "End a stalled migration: allow more downtime, abort it, or keep copying",
+    "End a stalled migration: allow more downtime, abort it, guard it, or raise its speed",
     Scope.VM,
     key="D",
     urgent=True,
@@ -53,7 +53,6 @@ SPEED = ActionSpec(
     "Speed",
     "Raise the speed limit for the migration of the selected VM",
     Scope.VM,
-    key="S",
     urgent=True,
 )
 
@@ -104,7 +103,7 @@ class SpeedAction(_TuneAction):
 
 
 class FinishAction(_TuneAction):
-    """The three ways out of a copy that does not converge, whoever began it."""
+    """The ways out of a copy that does not converge, whoever began it."""
 
     title = "The migration of {0}"
 
@@ -121,10 +120,11 @@ class FinishAction(_TuneAction):
             return refused(f"{vm.id} is not being migrated")
         if migration.phase is not Phase.COPYING:
             return refused(_not_copying(vm, migration))
-        if variant:
+        if 0 < variant <= len(self._rescues):
             dialog = await self._rescues[variant - 1].make_dialog(vm)
         else:
-            dialog = _pause_dialog(vm, migration, partial(self._help, vm.id))
+            tune = _speed_dialog if variant else _pause_dialog
+            dialog = tune(vm, migration, partial(self._help, vm.id))
             dialog = following_migration(dialog, self._runner, vm.id)
         choices = tuple(_list_choices(migration, variant))
         return replace(
@@ -144,6 +144,7 @@ def _list_choices(migration: Migration, chosen: int) -> Iterator[Line]:
         f"Finish with a pause{f' of {pause_text(needed_ms)}' if needed_ms else ''}",
         f"Abort: the guest stays on {migration.source}",
         "Keep copying: the timeout will not reboot the guest",
+        "Raise the speed limit",
     )
     for number, text in enumerate(texts):
         yield point(text, Tone.STRONG, "▸") if number == chosen else point(text, Tone.TEXT, " ")

@@ -17,7 +17,7 @@ from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation, Place, PlacementReasons
 from backends.model.text import moment_text
 from backends.model.timeline import Severity, outages
-from tui.actions.rescue import ABORT, GUARD
+from tui.actions.rescue import ABORT
 from tui.actions.tuning import DOWNTIME
 from widgets.base.content import heading, styled
 from widgets.base.event_line import MARKS
@@ -57,9 +57,8 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
         return ()
     if cluster.migration(subject) is not None:
         abort = Step("abort the migration without restarting the guest", key=ABORT.key)
-        guard = Step("guard it, so that a timeout does not restart the guest", key=GUARD.key)
-        pause = Step("allow a longer pause, so that the copy can finish", key=DOWNTIME.key)
-        return (abort, pause) if vm.maintenance else (guard, abort, pause)
+        ways = "allow a longer pause" if vm.maintenance else "guard it, or allow a longer pause"
+        return (abort, Step(f"{ways}, so that the copy can finish", key=DOWNTIME.key))
     return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
 

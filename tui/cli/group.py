@@ -42,6 +42,9 @@ the same name."""
 
 COMMANDS = tuple(chain.from_iterable(SECTIONS.values()))
 
+UNLISTED = frozenset({"migrate"})
+"""Commands that only the manual lists, because a newer one does the same."""
+
 FORMER_NAMES = {"fenced": "confirm-fencing"}
 """Earlier names of commands. They go on working, and the help does not list them."""
 
@@ -123,7 +126,9 @@ class Group(Command, click.Group):
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         for title, names in SECTIONS.items():
-            commands = [(name, self.get_command(ctx, name)) for name in names]
+            commands = [
+                (name, self.get_command(ctx, name)) for name in names if name not in UNLISTED
+            ]
             with formatter.section(title):
                 formatter.write_dl(
                     [(name, each.short_help or "") for name, each in commands if each]

@@ -149,7 +149,7 @@ class Controller:
             things = f"{missed} incidents" if missed > 1 else "1 incident"
             when = moment_text(began if since is None else since, began)
             text = f"{things} since {when}. Press n to step through problems and incidents."
-            self.runner.ui.notify(text, "Before you connected", severity="warning", timeout_s=15)
+            self.runner.ui.notify(text, severity="warning", timeout_s=15)
 
     def _action_ended(self) -> None:
         self.fix_action.update_waiting()

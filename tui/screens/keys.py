@@ -8,7 +8,7 @@ from textual.binding import Binding
 
 from backends.analysis.health.problems import ProblemKind
 from backends.analysis.preconditions import unprotected
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster
 from tui.action import Scope
 from tui.actions.registry import ACTIONS, SPECS
 from tui.dialogs.chapters import Chapter, Entry
@@ -54,7 +54,7 @@ KEYS: tuple[Binding, ...] = (
     Binding("A", "acknowledge", "Seen", id="acknowledge", show=False,
             tooltip="Mark all events as read, and remove the REBOOTED marks"),
     Binding("full_stop", "menu", "Menu", key_display=".", id="menu", show=False,
-            tooltip="Actions for the selection, and why others cannot be used"),
+            tooltip="The actions for the selection, or for the marked VMs"),
     Binding("left_square_bracket", "app.step_history(-1)", "Earlier", key_display="[",
             id="past.earlier", show=False,
             tooltip="Back into the past: the board before the last change"),
@@ -77,6 +77,8 @@ KEYS: tuple[Binding, ...] = (
 
 
 _USUAL = ("why", "open_logs", "console", "power", "evacuate", "shell", "filter")
+_FOR_SETTLED_NODES = ("evacuate", "bring_back")
+"""Not suggested for a node that is down, or during a rolling reboot."""
 _ALWAYS = ("menu", "palette", "help", "quit")
 
 
@@ -85,7 +87,12 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
     and say why they do nothing."""
     chosen, past = view.highlighted(), cluster.history_position is not None
     vm, monitor = cluster.vm(chosen.vm or ""), controller.health_monitor
-    own = [each for owner in (view.widget, view) for each in own_bindings(type(owner)) if each.show]
+    own = [
+        each
+        for owner in (view.widget, view)
+        for each in own_bindings(type(owner))
+        if each.show or (each.action == "mark_all" and view.filters)
+    ]
     bindings = {each.id: each for each in (*KEYS, *own_bindings(type(view.app)), *own)}
     wrong = {each.kind for each in monitor.assessment.health.urgent}
     names = [
@@ -112,11 +119,14 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
         binding = bindings[name]
         label: str | None = binding.description
         if (spec := SPECS.get(name)) is not None:
-            fits = spec.about.of(controller.target(name, cluster, chosen)) is not None
+            target = controller.target(name, cluster, chosen)
+            fits = spec.subject(target) is not None
+            if name in _FOR_SETTLED_NODES and (node := cluster.node(target.node or "")):
+                fits &= node.state not in LOST and controller.reboot.action is None
             fits &= not (past and spec.changes)
             label = controller.label(name, cluster, chosen) if fits else None
             if label and name == "abort":
-                subject = cluster.vm(controller.target(name, cluster, chosen).vm or "")
+                subject = cluster.vm(target.vm or "")
                 label = None if subject and unprotected(cluster, subject) else label
         elif binding.action in ("mark", "pick_up") and not (can_move or chosen.marked):
             label = None

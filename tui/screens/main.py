@@ -146,6 +146,8 @@ class MainScreen(Screen[None]):
         self.bindings_updated_signal.subscribe(
             self, lambda _: self.call_after_refresh(self._draw_keys)
         )
+        tasks, message = self.query_one(TaskPanel), self.query_one(MessageLine)
+        self.board.count_covered_lines = lambda: tasks.size.height + max(0, message.size.height - 1)
         self.board.focus()
 
     def on_screen_resume(self) -> None:
@@ -274,7 +276,7 @@ class MainScreen(Screen[None]):
         scene = self.board.viewport.scene
         if scene.filtered and (chosen.vm is None or scene.find(chosen.vm) is None):
             self.switcher.view.show_all()
-        self.board.select(chosen.vm, chosen.node)
+        self.board.select(chosen.vm, chosen.node, chosen.domain)
 
     def select_and_start(self, name: str, chosen: Selection) -> None:
         """Select something, and start an action on it as its key does."""
@@ -290,6 +292,10 @@ class MainScreen(Screen[None]):
             self._answer(styled("✔ ", Tone.OK) + styled(event.text), _RESULT_S)
         else:
             self._answer(styled(f"⚠ {event.text}", Tone.WARN))
+
+    def on_notice(self, event: messages.Notice) -> None:
+        tone = Tone.WARN if event.is_warning else Tone.TEXT
+        self._answer(styled(event.text, tone), event.timeout_s or _RESULT_S)
 
     def _answer(self, text: Content | None, for_s: float = _ANSWER_S) -> None:
         """Show the answer to a key for a while, in a line that covers nothing."""
@@ -347,7 +353,7 @@ class MainScreen(Screen[None]):
         """Disable keys for a VM or a node where none is selected."""
         if action == "start" and parameters:
             chosen = self.controller.target(str(parameters[0]), self.cluster, self.selection)
-            return SPECS[str(parameters[0])].about.of(chosen) is not None
+            return SPECS[str(parameters[0])].subject(chosen) is not None
         return True
 
     def action_unfilter(self) -> None:

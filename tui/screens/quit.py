@@ -13,7 +13,7 @@ GOES_ON = (
     "Running migrations continue. Queued moves are not started. "
     "vmferry cleans up at its next start."
 )
-_PREVENT = "To prevent the reboot, stay and press g to guard the migration, or a to abort it."
+_PREVENT = "To prevent the reboot, stay and press D to finish or guard the copy, or a to abort it."
 
 
 def reasons_to_stay(controller: Controller) -> list[Content]:
@@ -32,7 +32,7 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
 def quit_dialog(controller: Controller) -> Dialog:
     def current() -> Shown:
         lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]
-        return Content("\n").join([*lines, styled("Press q again to quit.")]), ("g", "a")
+        return Content("\n").join([*lines, styled("Press q again to quit.")]), ("D", "a")
 
     text, keys = current()
     return Dialog(

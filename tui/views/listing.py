@@ -61,7 +61,7 @@ class VMsView(View[Listing]):
         await self.run_action("screen.details")
 
     def on_listing_mark_wanted(self, event: Listing.MarkWanted) -> None:
-        self.services.board.toggle(event.vm)
+        self.services.board.toggle(*event.vms)
         self.services.runner.ui.redraw()
 
     async def on_listing_pick_up_wanted(self) -> None:

@@ -56,7 +56,8 @@ class FilterLine(Horizontal):
     def compose(self) -> ComposeResult:
         yield Label("/")
         yield _Text(
-            placeholder="part of a name · Enter keeps the filter · Esc removes it", compact=True
+            placeholder="part of a name · web|db either · !web not · Enter keeps · Esc removes",
+            compact=True,
         )
 
     def open(self, text: str = "") -> None:

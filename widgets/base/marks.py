@@ -147,7 +147,6 @@ BADGES = (
     LIVE_WITH_OTHERS,
     WOULD_FAIL,
     WOULD_REBOOT,
-    MOVE_UNKNOWN,
     CONSTRAINT_LEFT,
     HAS_FAILED,
     UNMANAGED,
@@ -159,7 +158,7 @@ BADGES = (
 
 def badges(vm: VM, mobility: Mobility) -> Iterator[Badge]:
     """The badges of a VM, in the order of `BADGES`. Only exceptions have one."""
-    is_usual = mobility.kind is MobilityKind.LIVE
+    is_usual = mobility.kind in (MobilityKind.LIVE, MobilityKind.UNKNOWN)
     if vm.node is not None and mobility.kind in MOBILITY_BADGES and not is_usual:
         yield MOBILITY_BADGES[mobility.kind]
     if vm.constraints and (left_over(vm) or (len(deliberate_bans(vm)) > 1 and vm.agent != SEAPATH)):

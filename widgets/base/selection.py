@@ -16,7 +16,7 @@ class Selection(Struct, frozen=True):
     """The node of the cursor, also if a VM on it is selected."""
     vm: str | None = None
     marked: frozenset[str] = frozenset()
-    """The VMs that move together."""
+    """The VMs that an action applies to, if it suits several."""
     happening: tuple[float, str] | None = None
     """In a list of events: time (epoch seconds) and kind of the selected one."""
     resource: str | None = None
@@ -37,9 +37,10 @@ class Selection(Struct, frozen=True):
         """Whether the cursor is at the same place, whatever is marked."""
         return (self.node, self.vm, self.domain) == (other.node, other.vm, other.domain)
 
-    def toggled(self, vm: str) -> Selection:
-        """With this VM marked, or no longer marked."""
-        return replace(self, marked=self.marked ^ {vm})
+    def toggled(self, *vms: str) -> Selection:
+        """Mark all of these VMs, or unmark them if all are marked already."""
+        change = self.marked.difference if self.marked.issuperset(vms) else self.marked.union
+        return replace(self, marked=change(vms))
 
     def unmarked(self) -> Selection:
         return replace(self, marked=frozenset())

@@ -13,6 +13,7 @@ from textual.events import Click
 from textual.widgets import DataTable
 from textual.widgets.data_table import RowKey
 
+from widgets.base.filter import Term, matches, parse_filter
 from widgets.base.marks import Tone
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.base.text import escape_control, wrap_indented
@@ -105,8 +106,8 @@ class KeyedTable(DataTable[Text]):
     def show(self, rows: Mapping[str, Row]) -> None:
         """Draw these rows, in their order, as far as they match the filter."""
         self._all = rows
-        if parts := self.filter_text.casefold().split():
-            rows = {key: row for key, row in rows.items() if _matches(row, parts)}
+        if terms := parse_filter(self.filter_text):
+            rows = {key: row for key, row in rows.items() if _matches(row, terms)}
         at_end = self.cursor_row >= self.row_count - 1
         kept = [key for key in self._shown if key in rows]
         changed = {key: row for key, row in rows.items() if row != self._shown.get(key)}
@@ -248,6 +249,5 @@ class KeyedTable(DataTable[Text]):
         return Text(text, style=style, no_wrap=True, end="")
 
 
-def _matches(row: Row, parts: Sequence[str]) -> bool:
-    said = "\n".join(cell.text for cell in row).casefold()
-    return all(part in said for part in parts)
+def _matches(row: Row, terms: Sequence[Term]) -> bool:
+    return matches("\n".join(cell.text for cell in row), terms)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import ClassVar, TypeAlias
 
 from textual import events
@@ -56,7 +56,7 @@ class Board(ScrollView, can_focus=True):
     Unmovable: TypeAlias = messages.Unmovable
 
     filter_text: reactive[str] = reactive("", repaint=False)
-    """Cards whose name, domain, node or state lacks a part of it are hidden."""
+    """Cards whose name, domain, node or state does not match it are hidden."""
     dense: reactive[bool | None] = reactive(None, repaint=False)
     """One line a VM; `None`: as many lines as fit."""
 
@@ -72,6 +72,8 @@ class Board(ScrollView, can_focus=True):
         self._painter = Painter(self._theme.style)
         self._painted: PaintedBoard | None = None
         self._shown = ViewState()
+        self.count_covered_lines: Callable[[], int] = lambda: 0
+        """Returns how many of the board's lines are taken by tasks and notices for now."""
 
     # Called by the app
 
@@ -99,14 +101,18 @@ class Board(ScrollView, can_focus=True):
         self._controller.session = self._controller.session.with_estimates(node, estimates)
         self._renew()
 
-    def select(self, vm: str | None, node: str | None = None) -> None:
-        """Select a VM, or a node's header."""
-        self._look_at(self._controller.select(vm, node))
+    def select(self, vm: str | None, node: str | None = None, domain: str | None = None) -> None:
+        """Select a VM, a domain without a resource, or a node's header."""
+        self._look_at(self._controller.select(vm, node, domain))
 
-    def toggle(self, vm: str) -> None:
-        """Mark a VM, or remove its mark."""
-        self._controller.toggle(vm)
+    def toggle(self, *vms: str) -> None:
+        """Mark these VMs, or unmark them if all are marked."""
+        self._controller.toggle(*vms)
         self._renew()
+
+    def unmark(self, vms: Iterable[str]) -> None:
+        """Remove the marks of these VMs."""
+        self.toggle(*self.marked.intersection(vms))
 
     def pick_up(self, vm: str) -> None:
         """Start a drag, as the key does: with all marked VMs, if this is one of them."""
@@ -151,7 +157,7 @@ class Board(ScrollView, can_focus=True):
 
     @property
     def marked(self) -> frozenset[str]:
-        """The VMs that move together."""
+        """The VMs that an action applies to, if it suits several."""
         return self._controller.selection.marked
 
     @property
@@ -195,7 +201,10 @@ class Board(ScrollView, can_focus=True):
         ranking = self._choosing.update(viewport)
         self._shown = ViewState(viewport, selection, session, self._mouse.hand, ranking)
         self._draw(before.viewport)
-        if not selection.same_place(before.selection):
+        if (
+            not selection.same_place(before.selection)
+            or selection.marked != before.selection.marked
+        ):
             self.post_message(self.SelectionChanged(selection.vm, selection.node))
 
     def _draw(self, before: Viewport) -> None:
@@ -227,7 +236,9 @@ class Board(ScrollView, can_focus=True):
         self._model.expand(self.selection.node)
         # By the terminal's height, so that no card jumps when a task takes a line.
         head_lines = 4 if self.app.size.height >= _TALL else 3
-        self._model.place(self.size, head_lines, steady=bool(self.dragging))
+        self._model.place(
+            self.size, head_lines, self.count_covered_lines(), steady=bool(self.dragging)
+        )
         self.virtual_size = self._model.extent
 
     def _moved(self) -> None:
@@ -294,6 +305,10 @@ class Board(ScrollView, can_focus=True):
         """Mark the selected VM, or remove its mark."""
         self._controller.mark()
         self._renew()
+
+    def action_mark_all(self) -> None:
+        """Mark all VMs that the filter shows, or unmark them."""
+        self.toggle(*(card.vm.id for card in self._model.scene.cards))
 
     def action_dense(self) -> None:
         """Switch between one and two lines a VM."""

@@ -57,16 +57,18 @@ def paint_card(
     marked: bool,
     *,
     divided: bool = False,
+    spare: int = 0,
 ) -> tuple[Line, ...]:
     """A card of `lines` lines (1 or 2), each `width` cells wide. `divided`: a line parts it from
-    the card beside it."""
+    the card beside it. `spare`: the cells that it has more than the narrowest card. They stay
+    empty, so that all columns show the same facts."""
     edge: Span = (" ", Tone.TEXT)
     if ground is Background.CURSOR:
         edge = ("▌", Tone.ACCENT)
     if marked:
         edge = ("◉" if lines == 1 else "▌", Tone.ACCENT)
     end: Span = ("│", Tone.FAINT) if divided else (" ", Tone.TEXT)
-    inner = width - 2
+    inner = width - 2 - spare
     if card.migration is not None:
         texts = _migrating(card, card.migration, inner, lines)
     else:

@@ -56,7 +56,7 @@ class BoardController:
                 self.selection = self.selection.at(node, None, vm.domain)
 
     def filter(self, text: str) -> Position | None:
-        """Hide cards that lack a part of the text; the cursor goes to one that is left."""
+        """Hide cards that the filter does not match; the cursor goes to one that is left."""
         before = self._spot()
         self.selection = self.selection.at(self.selection.node, self.selection.vm)
         self._model.filter(text)
@@ -98,9 +98,11 @@ class BoardController:
         self.selection = self.selection.at(content.name, vm, domain)
         return spot
 
-    def select(self, vm: str | None, node: str | None) -> Position | None:
-        """Select a VM, or a node's header, if it is on the board."""
-        spot = spot_of(self._model.scene, Selection(node, vm))
+    def select(
+        self, vm: str | None, node: str | None, domain: str | None = None
+    ) -> Position | None:
+        """Select a VM, a domain, or a node's header, if it is on the board."""
+        spot = spot_of(self._model.scene, Selection(node, vm, domain=domain))
         return self.go(spot) if spot is not None else None
 
     def step(self, way: Direction, cards: int = 1) -> Position | None:
@@ -122,9 +124,9 @@ class BoardController:
         if self.selection.vm is not None:
             self.toggle(self.selection.vm)
 
-    def toggle(self, vm: str) -> None:
-        """Mark a VM, or remove its mark."""
-        self.selection = self.selection.toggled(vm)
+    def toggle(self, *vms: str) -> None:
+        """Mark these VMs, or unmark them if all are marked."""
+        self.selection = self.selection.toggled(*vms)
 
     # Drag
 

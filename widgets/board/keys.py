@@ -28,7 +28,9 @@ KEYS: list[BindingType] = [
     Binding("enter", "confirm", "Details", id="board.details",
             tooltip="Details; during a drag, drop"),
     Binding("x,shift+space", "mark", "Mark", id="board.mark",
-            tooltip="Mark the VM: marked VMs move together"),
+            tooltip="Mark the VM: marked VMs move, stop or start together"),
+    Binding("ctrl+a", "mark_all", "Mark all", show=False, id="board.mark_all",
+            tooltip="Mark all VMs that the filter shows, or unmark them"),
     Binding("d", "dense", "Density", show=False, id="board.detail",
             tooltip="One line per VM, or two"),
     Binding("tab", "targets", "Targets", show=False, id="board.targets",
@@ -50,6 +52,6 @@ def typed_in(event: events.Key) -> str | None:
 
 def possible(action: str, *, dragging: bool) -> bool:
     """Whether a key does anything now."""
-    if action in ("page", "to_end", "mark", "dense"):
+    if action in ("page", "to_end", "mark", "mark_all", "dense"):
         return not dragging
     return dragging if action == "targets" else True

@@ -15,6 +15,8 @@ from itertools import accumulate, pairwise
 from msgspec import Struct
 from textual.geometry import Region, Size
 
+from backends.model.replace import replace
+
 MIN_COLUMN = 25
 NARROWEST = 15
 """Width down to which columns stay in their band when something else takes room."""
@@ -158,6 +160,24 @@ def arrange_in(size: Size, counts: Sequence[int], wishes: Wishes) -> tuple[Layou
         if needed == bars:
             return layout, view
         bars = needed
+
+
+def cover(layout: Layout, view: Size, lines: int) -> tuple[Layout, Size]:
+    """Take lines off the bottom of the view, and leave every card in its place. The last band gives
+    up its empty lines; if that is not enough, the board scrolls."""
+    was_partial, view = is_partial(layout, view), view - Size(0, lines)
+    if lines and layout.bands and not layout.has_rows:
+        *upper, last = layout.bands
+        body = _body(max(layout.counts[last.first :]), layout.pitch, layout.lanes)
+        height = max(layout.head_height + body + 1, last.height - lines)
+        lower = (each._replace(height=height) for each in layout.columns[last.first :])
+        layout = replace(
+            layout,
+            columns=(*layout.columns[: last.first], *lower),
+            bands=(*upper, replace(last, height=height)),
+            height=last.top + height,
+        )
+    return layout, view - Size(0, is_partial(layout, view) and not was_partial)
 
 
 def is_partial(layout: Layout, view: Size) -> bool:

@@ -6,7 +6,7 @@ from textual.geometry import Size
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
-from widgets.board.layout import NO_LAYOUT, Layout, Wishes, arrange_in
+from widgets.board.layout import NO_LAYOUT, Layout, Wishes, arrange_in, cover
 from widgets.board.scene import BoardCards, Scene, build_cards, make_scene
 from widgets.board.trends import Trends
 
@@ -24,8 +24,9 @@ class BoardModel:
         """Lines from card to card; `None`: the roomiest that fits."""
         self._board_cards = BoardCards()
         self._size = Size(0, 0)
+        self._covered = 0
         self._held: Layout | None = None
-        self._placed: tuple[Size, tuple[int, ...], Wishes] | None = None
+        self._placed: tuple[Size, tuple[int, ...], Wishes, int] | None = None
         self._expanded: str | None = None
         self._judged = Assessment()
         self._trends = Trends()
@@ -37,7 +38,7 @@ class BoardModel:
         self._compose()
 
     def filter(self, text: str) -> None:
-        """Hide cards that lack a part of the text."""
+        """Hide cards that the filter does not match."""
         self._filter = text
         self._compose()
 
@@ -75,10 +76,13 @@ class BoardModel:
         before, self._expanded = self._expanded, node or self._expanded
         return self.layout.has_rows and before != self._expanded
 
-    def place(self, size: Size, head_lines: int = 3, *, steady: bool = False) -> None:
-        """Lay the scene out for a widget of that size; `steady`: in the same way as now."""
+    def place(
+        self, size: Size, head_lines: int = 3, covered: int = 0, *, steady: bool = False
+    ) -> None:
+        """Lay the scene out for a widget of that size; `steady`: in the same way as now.
+        `covered`: the lines that the widget has lost for a while, which must not move any card."""
         if size.area:  # out of sight it has none, and comes back as it was
-            self._size = size
+            self._size, self._covered = size, covered
         scene = self.scene
         counts = tuple(
             len(column.cards) + len(column.unmanaged)
@@ -92,7 +96,8 @@ class BoardModel:
             None if scene.filtered else scene.index(self._expanded) or 0,
             None if kept is None else 0 if kept.has_rows else kept.bands[0].last,
         )
-        wanted = (self._size - Size(0, scene.tray is not None), counts, wishes)
+        whole = self._size + Size(0, self._covered) - Size(0, scene.tray is not None)
+        wanted = (whole, counts, wishes, self._covered)
         if wanted != self._placed:
             self._placed = wanted
-            self.layout, self.view = arrange_in(*wanted)
+            self.layout, self.view = cover(*arrange_in(whole, counts, wishes), self._covered)

@@ -215,14 +215,17 @@ class Painter:
         ground = self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
         is_held = card.vm.id in self._held and not card.arriving
-        drawn = (width, lines, ground, marked, is_held, divided)
+        spare = width - layout.lane(layout.bands[0].last - 1, layout.lanes - 1)[1]
+        drawn = (width, lines, ground, marked, is_held, divided, spare)
         known = self._cards.get(card.key)
         if known is not None and known[0] is card and known[1] == drawn:
             return known[2]
         if is_held:
             painted = carried.paint_outline(card.vm.id, width, lines, self._look)
         else:
-            painted = paint_card(card, width, lines, self._look, ground, marked, divided=divided)
+            painted = paint_card(
+                card, width, lines, self._look, ground, marked, divided=divided, spare=spare
+            )
         self._cards[card.key] = card, drawn, painted
         return painted
 

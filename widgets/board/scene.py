@@ -25,6 +25,7 @@ from backends.model.cluster import (
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from widgets.base.facts import completed_text
+from widgets.base.filter import Term, matches, parse_filter
 from widgets.base.text import natural_order
 from widgets.board.trends import Trend
 
@@ -86,7 +87,7 @@ def build_cards(
 
     So is a whole column: of 2,000 VMs few change from one state to the next.
     """
-    parts = filter_text.casefold().split()
+    terms = parse_filter(filter_text)
     migrations = {migration.vm: migration for migration in cluster.migrations}
     cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
     cards_on[None] = []
@@ -99,7 +100,7 @@ def build_cards(
         vm = vms[place]
         home = vm.node if vm.node in cards_on else None
         totals[home] += 1
-        if parts and not _matches(vm, parts, assessment):
+        if terms and not _matches(vm, terms, assessment):
             continue
         cards_on[home].append(vm)
         migration = migrations.get(vm.id) if migrations else None
@@ -197,11 +198,11 @@ def _card(
     return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
 
 
-def _matches(vm: VM, parts: Iterable[str], assessment: Assessment) -> bool:
-    text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}".casefold()
+def _matches(vm: VM, terms: Iterable[Term], assessment: Assessment) -> bool:
+    text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}"
     text += "\nrebooted restarted" if vm.id in assessment.last_restarts else ""
     text = "\n".join((text, *assessment.addresses.get(vm.id, ())))
-    return all(part in text for part in parts)
+    return matches(text, terms)
 
 
 _KIND_ORDER = {NodeKind.MEMBER: 0, NodeKind.REMOTE: 1, NodeKind.GUEST: 2}

@@ -272,13 +272,13 @@ def _forecast(
         if bad:
             yield keyed("D", "allow more downtime")
         if bad and vm.migration_speed_bytes_per_s:
-            yield keyed("S", "raise its speed limit")
+            yield keyed("D", "raise its speed limit")
         if barred is not None and not guarded:
             why = f"it can be neither guarded nor aborted: {barred.option}"
             yield styled(why, Tone.WARN)
             return
         if not guarded:
-            yield keyed("g", "guard it: no restart at the timeout")
+            yield keyed("D", "guard it: no restart at the timeout")
         yield keyed("a", "abort it: the guest stays where it is")
 
 

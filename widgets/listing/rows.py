@@ -12,6 +12,7 @@ from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.states import is_stale, silent_nodes
 from backends.model.cluster import Cluster
 from backends.model.text import moment_text
+from widgets.base.filter import matches, parse_filter
 from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry
 
 
@@ -78,11 +79,11 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
 
 def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tuple[Entry, ...]:
     """The lines in their order; equal ones by name."""
-    parts = order.text.casefold().split()
+    terms = parse_filter(order.text)
     left = [
         entry
         for entry in found
-        if _is_meant(entry, order.only, marked) and all(part in entry.words for part in parts)
+        if _is_meant(entry, order.only, marked) and (not terms or matches(entry.words, terms))
     ]
     column = next(each for each in order.columns if each.title == order.column)
     left.sort(key=order.columns[0].sorts)

@@ -50,7 +50,9 @@ class Listing(PaintedList):
         Binding("asterisk", "only('MARKED')", "Marked", key_display="*", show=False,
                 id="list.marked", tooltip="Only marked VMs"),
         Binding("x,shift+space", "mark", "Mark", id="list.mark",
-                tooltip="Mark the VM: marked VMs move together"),
+                tooltip="Mark the VM: marked VMs move, stop or start together"),
+        Binding("ctrl+a", "mark_all", "Mark all", show=False, id="list.mark_all",
+                tooltip="Mark all VMs that the filter shows, or unmark them"),
         Binding("m,space", "pick_up", "Move", id="list.pick_up",
                 tooltip="Move it to another node"),
         Binding("enter", "open", "Details", id="list.details",
@@ -67,7 +69,7 @@ class Listing(PaintedList):
 
     @dataclass
     class MarkWanted(Message):
-        vm: str
+        vms: tuple[str, ...]
 
     @dataclass
     class PickUpWanted(Message):
@@ -268,7 +270,10 @@ class Listing(PaintedList):
 
     def action_mark(self) -> None:
         if self.entry is not None and self.entry.vm is not None:
-            self.post_message(self.MarkWanted(self.entry.vm.id))
+            self.post_message(self.MarkWanted((self.entry.vm.id,)))
+
+    def action_mark_all(self) -> None:
+        self.post_message(self.MarkWanted(tuple(each.key for each in self._lines if each.vm)))
 
     def action_pick_up(self) -> None:
         if self.entry is not None and self.entry.vm is not None:

@@ -23,6 +23,7 @@ class ChangeSpec(Struct, frozen=True, kw_only=True):
     done: str
     warning: str = ""
     """What the operator must know before anything else."""
+    warning_for_several: str = ""
     no_undo: str = ""
     """Why it cannot be taken back."""
     plan: Planner
@@ -67,6 +68,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         opposite=ChangeKind.START,
         word="STOP",
         hazard="stop {0}",
+        warning_for_several="These guests stay off until somebody starts them.",
         warning="This shuts down the guest of {0}. Pacemaker will not start it again.",
     ),
     ChangeKind.RESTART: ChangeSpec(
@@ -78,6 +80,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         plan_resource=resources.start_or_stop,
         word="REBOOT",
         hazard="restart {0}",
+        warning_for_several="THIS REBOOTS THESE GUESTS. They may all be down at the same time.",
         warning="THIS REBOOTS THE GUEST OF {0}: it is shut down, and started again.",
         no_undo="anything restarted has lost its memory contents",
     ),
@@ -90,6 +93,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         opposite=ChangeKind.START,
         word="POWEROFF",
         hazard="power off {0}",
+        warning_for_several="THIS CUTS THE POWER TO {0}. Unsaved data is lost.",
         warning=(
             "THIS CUTS THE POWER TO {0}, as if its plug were pulled: data its guest has not "
             "written to disk is lost. Pacemaker does not start it again."
@@ -104,6 +108,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         plan_resource=resources.switch_maintenance,
         opposite=ChangeKind.END_MAINTENANCE,
         warning=_NOBODY_WATCHES,
+        warning_for_several="Pacemaker will no longer monitor or recover {0}.",
     ),
     ChangeKind.END_MAINTENANCE: ChangeSpec(
         label="End maintenance",
@@ -122,6 +127,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         plan=vms.unmanage,
         plan_resource=resources.switch_management,
         opposite=ChangeKind.MANAGE,
+        warning_for_several="Pacemaker will no longer start, stop, move or recover {0}.",
         warning=(
             "Pacemaker will still monitor {0} and report failures, but not start, stop or "
             "move it, even if its node fails."

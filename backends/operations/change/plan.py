@@ -47,7 +47,7 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
     targets = {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE}
     migrating = [vm for vm in cluster.vms if vm.id in targets]
     objection = (
-        _why_no_effect(
+        why_no_effect(
             cluster, change, actions if SPECS[change.kind].stops_guest else (*actions, *pending)
         )
         or _why_too_short(change, migrating)
@@ -84,7 +84,7 @@ def _in_cluster_maintenance(change: Change) -> Change:
     return replace(change, steps=(begin, *probes, end))
 
 
-def _why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
+def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
     name, last, ids = change.vm, change.steps[-1], with_members(cluster, change.vm)
     own = [action for action in actions if action.primitive in ids]
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):

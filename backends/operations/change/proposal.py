@@ -25,6 +25,10 @@ from backends.operations.core.spec import OperationSpec, PastAction
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
     """Raises `Refused` if `change` is the reason why there is none."""
+    return await complete(await draft_change(context, change))
+
+
+async def draft_change(context: Context, change: Change | str) -> Proposal[Change]:
     if isinstance(change, str):
         raise Refused(change, fix="nothing was changed")
     predicted = await predict_change(context.backend, change)
@@ -39,7 +43,7 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
     if change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster):
         waits = Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
         effects = (waits, *effects) if told else (waits,)
-    draft = Proposal(
+    return Proposal(
         context=context,
         plan=change,
         run=_run,
@@ -64,14 +68,13 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
         hazard=hazard,
         words=tuple(filter(None, (change.name, spec.word))) if hazard else (),
     )
-    return await complete(draft)
 
 
 async def _run(proposal: Proposal[Change], run: Run) -> None:
     await make_change(run, proposal.plan, confirmed=proposal.stopped)
 
 
-def _undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:
+def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:
     kind = ChangeKind(intent.kind)
     opposite = SPECS[kind].opposite
     left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
@@ -94,5 +97,5 @@ CHANGE = OperationSpec(
     ChangeIntent,
     lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.node),
     finish_change,
-    undo=_undo,
+    undo=plan_undo,
 )

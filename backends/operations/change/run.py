@@ -10,7 +10,7 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.op_history import calls
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.format import End
-from backends.journal.intents import ChangeIntent
+from backends.journal.intents import BatchIntent, ChangeIntent
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, Failure, Fencing
 from backends.model.commands import meta_changed_by
@@ -53,11 +53,24 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
     `confirmed`: the VMs whose guests may be stopped. Raises `Refused` if nothing was sent;
     `WorkflowFailed`, with the state of the VM or node, afterwards.
     """
-    if (other := run.journal.running_elsewhere(run.cluster, change.vm)) and change.vm:
-        raise Refused(f"vmferry is still working on it ({other.kind})", where=change.vm)
+    require_unclaimed(run, [change.vm] if change.vm else [])
     await run.about(change.vm).require_permission(change.commands)
-    vm = run.cluster.vm(change.vm)
-    intent = ChangeIntent(
+    intent = make_intent(run.cluster, change, confirmed)
+    with run.begin(intent) as part:
+        await _carry_out(part.allowing(confirmed), intent)
+
+
+def require_unclaimed(run: Run, vms: Collection[str]) -> None:
+    """Raise `Refused` if another operation of this user is working on one of the VMs."""
+    for other in run.journal.running(run.cluster):
+        for part in other.changes if isinstance(other, BatchIntent) else (other,):
+            if part.resource in vms:
+                raise Refused(f"vmferry is still working on it ({part.kind})", where=part.resource)
+
+
+def make_intent(cluster: Cluster, change: Change, confirmed: Collection[str]) -> ChangeIntent:
+    vm = cluster.vm(change.vm)
+    return ChangeIntent(
         kind=change.kind.value,
         vm=change.vm,
         node=change.node or None,
@@ -70,8 +83,6 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
         undoes=change.undoes,
         undo_until=change.undo_until,
     )
-    with run.begin(intent) as part:
-        await _carry_out(part.allowing(confirmed), intent)
 
 
 async def finish_change(run: Run, intent: ChangeIntent) -> None:

@@ -26,6 +26,7 @@ from backends.operations.core.turns import list_turns
 from backends.pacemaker.cib.editor import Editor
 
 _RUN = "RUN"
+_PLACING = (Verb.BAN, Verb.MOVE, Verb.SET_CONSTRAINT)
 
 
 def list_writes(
@@ -64,6 +65,9 @@ def list_writes(
 
     probes = starmap(commands.clear_node_history, safeguards.list_probes(actions))
     exact = [each for each in probes if each not in drafted]
+    # A VM that a later ban or preference moves gets its safeguards only then.
+    placing = (e for e in drafted if not e.edit and e.meaning.verb in _PLACING)
+    placed = {vm for each in placing for vm in each.meaning.resources}
     for step in _group(drafted, clears_at_once=clears_at_once):
         first = step[0]
         if moving := _list_moved(first):
@@ -78,8 +82,9 @@ def list_writes(
             exact += write(step)
         else:
             if first.node is None and not commands.probed_by(step):
-                exact += write(guard(by_itself), then=step)
-                by_itself = []
+                placed -= {*first.meaning.resources}
+                exact += write(guard([vm for vm in by_itself if vm not in placed]), then=step)
+                by_itself = [vm for vm in by_itself if vm in placed]
             exact.append(first)
             editor.writes += first.meaning.verb in CONFIGURATION_CHANGES
     return (*exact, *write((), own()))

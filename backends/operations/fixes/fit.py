@@ -28,6 +28,7 @@ from backends.model.text import all_of
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.run import Run
+from backends.operations.core.series import Series, draft_series
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec, PastAction
 from backends.operations.core.steps import Stage, require_vm
@@ -54,6 +55,15 @@ class Fit(Struct, frozen=True):
 async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
     """Propose the settings that let a VM migrate live. The proposal is refused if nothing is
     missing. Raises `Unknown` and `Refused`."""
+    return await complete(await _draft_fit(context, name))
+
+
+async def propose_fits(context: Context, vms: Sequence[str]) -> Series:
+    """Propose the same for several VMs."""
+    return await complete(await draft_series(context, vms, _draft_fit, "Fix {0}", "fixing {0}"))
+
+
+async def _draft_fit(context: Context, name: str) -> Proposal[Fit]:
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.operations.fixes.fitting import plan_fitting
 
@@ -72,12 +82,10 @@ async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
         title = f"Update the definition of {name}"
     draft = await _draft(context, Fit(intent, obstacle, fitting.remaining, update), title, "Apply")
     unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
-    return await complete(
-        replace(
-            draft,
-            warnings=(*fitting.warnings, *update.warnings),
-            not_checked=(*fitting.not_checked, *unseen),
-        )
+    return replace(
+        draft,
+        warnings=(*fitting.warnings, *update.warnings),
+        not_checked=(*fitting.not_checked, *unseen),
     )
 
 

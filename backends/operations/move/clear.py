@@ -34,6 +34,7 @@ from backends.operations.core.proposal import (
 )
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import list_releases
+from backends.operations.core.series import Series, draft_series
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage, list_stuck_migrations, require_vm
@@ -60,7 +61,7 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     """Propose to remove a VM's leftovers, or to recover the VM if an abandoned operation left it
     blocked or in maintenance mode. Raises `Unknown`, and `Refused` while a move needs the
     constraints or a record is unreadable."""
-    backend, cluster = context.backend, context.backend.cluster
+    cluster = context.backend.cluster
     require_readable(cluster, name)
     abandoned = find_abandoned(cluster, name)
     vm = cluster.vm(name) if abandoned else require_vm(cluster, name)
@@ -69,6 +70,30 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     for cause in filter(None, causes):
         if blocking_migration(cause) or (_is_guard(cluster, cause)):
             return await propose_rescue(context, cause.id, RescueMode.RECOVER)
+    return await complete(await _draft(context, name, vm, abandoned))
+
+
+async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
+    """Propose to remove the leftover constraints of several VMs."""
+    texts = "Remove the constraints of {0}", "removing the constraints of {0}"
+    return await complete(await draft_series(context, vms, _draft_constraints_only, *texts))
+
+
+async def _draft_constraints_only(context: Context, name: str) -> Proposal[Leftovers]:
+    cluster = context.backend.cluster
+    require_readable(cluster, name)
+    _require_at_rest(context, name)
+    if find_abandoned(cluster, name):
+        raise Refused(f"{name} is part of an abandoned operation, so clear it separately")
+    if not (vm := require_vm(cluster, name)).constraints:
+        raise Refused(f"{name} has no leftover constraints")
+    return await _draft(context, name, vm, ())
+
+
+async def _draft(
+    context: Context, name: str, vm: VM | None, abandoned: tuple[Record, ...]
+) -> Proposal[Leftovers]:
+    backend, cluster = context.backend, context.backend.cluster
     constraints = vm.constraints if vm else ()
     if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
         context = await with_report(context)
@@ -81,7 +106,7 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     what = "leftover constraints" if not abandoned else "leftovers"
     others = (cluster.vm(r.resource) for r in abandoned if r.prefers and r.resource != name)
     of_others = tuple(each for other in others if other for each in other.constraints)
-    draft = Proposal(
+    return Proposal(
         context=context,
         plan=Leftovers(constraints, edits, of_others),
         run=_run,
@@ -102,7 +127,6 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
         warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
         refusal=refusal if migrating else None,
     )
-    return await complete(draft)
 
 
 def _is_guard(cluster: Cluster, vm: VM) -> bool:

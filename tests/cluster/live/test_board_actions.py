@@ -112,7 +112,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             lab.run("bravo", "crm_resource", "--move", "--resource", "web1", "--node", "charlie")
             await operator.copying("web1")
             await operator.sees(r"⚠ (late|stalled|REBOOT in)")
-            await operator.press("g")
+            operator.app.screen.action_start("guard")
             await operator.confirm("web1 stays in maintenance mode")
             await operator.sees("web1 is on alpha; its guest was not restarted")
 

@@ -159,7 +159,7 @@ def test_help_announces_what_works_and_nothing_else(vmferry: Vmferry) -> None:
     ended = vmferry("--help")
     assert ended.code == 0
     assert sorted(re.findall(r"^  ([\w-]+)  ", before_the_options(ended.out), re.M)) == sorted(
-        COMMANDS
+        {*COMMANDS} - {"migrate"}
     )
     assert not [word for word in NOT_YET if re.search(rf"\b{word}\b", ended.out)]
 

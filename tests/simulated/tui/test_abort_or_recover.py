@@ -13,6 +13,7 @@ from support.app_operator import at_the_app
 from support.app_scene import (
     arrived,
     boots,
+    choose_way_out,
     colleague_moves,
     confirm,
     left_behind,
@@ -116,13 +117,10 @@ async def test_where_neither_guard_nor_abort_is_possible_the_way_that_is_left_is
 ) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "no-probes")
     async with at_the_app(backend, journal) as operator:
-        await operator.until(
-            lambda: any("neither guarded" in n.message for n in operator.app._notifications), "told"
-        )
-        for key in ("g", "a"):
-            await operator.press(key)
-            await operator.until_sees("allow more downtime: then")
-            await operator.press("escape")
+        await operator.until_sees("neither guarded")
+        await operator.press("a")
+        await operator.until_sees("allow more downtime: then")
+        await operator.press("escape")
         await operator.press("D")
         await operator.until_sees("during switch-over")
         assert not writes(operator)
@@ -160,11 +158,11 @@ async def test_a_guarded_migration_survives_its_timeout(
         colleague_moves(operator, "web1", "bravo")
         await until_copying(operator, "web1")
         operator.board.select("web1")
-        await operator.press("g")
+        await choose_way_out(operator, "Keep copying")
         await operator.until_sees("stays in maintenance mode until")
         await confirm(operator)
         await operator.until_sees("‖ guarded")
-        await operator.press("g")
+        await choose_way_out(operator, "Keep copying")
         await operator.until_sees("web1 is already guarded")
         await operator.press("escape")
         await operator.until_sees("still has a migration job")
@@ -185,7 +183,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         colleague_moves(operator, "web1", "bravo")
         await until_copying(operator, "web1")
         operator.board.select("web1")
-        await operator.press("g")
+        await choose_way_out(operator, "Keep copying")
         await operator.until_sees("stays in maintenance mode until")
         await confirm(operator)
         await operator.until_sees("‖ guarded")
@@ -267,7 +265,7 @@ async def test_speed_says_what_is_known_and_what_is_not(
         colleague_moves(operator, "web1", "bravo")
         await operator.until_sees("REBOOT in")
         operator.board.select("web1")
-        await operator.press("S")
+        await choose_way_out(operator, "Raise")
         await operator.until_sees("no speed limit is set")
         for known in ("current speed", "the guest dirties", "no limit is configured"):
             await operator.until_sees(known)
@@ -284,7 +282,7 @@ async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
         colleague_moves(operator, "web1", "bravo")
         await operator.until_sees("⚠ late")
         operator.board.select("web1")
-        await operator.press("S")
+        await choose_way_out(operator, "Raise")
         await operator.until_sees("virsh -c qemu:///system migrate-setspeed")
         await confirm(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "sent")
@@ -311,21 +309,21 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         assert 'on-fail="block"' in writes(operator)[0]
 
 
-@pytest.mark.parametrize("key", ["a", "g"])
-async def test_read_only_says_why_nothing_is_offered(journal: Journal, key: str) -> None:
+@pytest.mark.parametrize("action", ["abort", "guard"])
+async def test_read_only_says_why_nothing_is_offered(journal: Journal, action: str) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm", read_only=True)
     async with at_the_app(backend, journal) as operator:
         colleague_moves(operator, "web1", "bravo")
         await until_copying(operator, "web1")
         operator.board.select("web1")
-        await operator.press(key)
+        operator.main.action_start(action)
         await operator.until_sees("read-only: vmferry was started with")
         await operator.press("enter")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)
 
 
-@pytest.mark.parametrize(("key", "asked"), [("g", "Guard the"), ("a", "Abort the")])
+@pytest.mark.parametrize(("key", "asked"), [("D", "The"), ("a", "Abort the")])
 async def test_who_asks_why_a_guest_will_be_rebooted_can_prevent_it_there(
     journal: Journal, key: str, asked: str
 ) -> None:

@@ -160,11 +160,3 @@ async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(b
         assert sum(any(map(str.isalnum, word)) for word in text.split()) <= 70, text
         assert "LIVE" in text and "downtime" in text and "⚠" not in text
         assert dialog.query_one(VerticalScroll).max_scroll_y == 0
-
-
-async def test_a_change_says_that_it_ignores_the_marks(backend, journal):
-    async with at_the_app(backend, journal) as operator:
-        operator.board.toggle("vpn")
-        operator.board.select("web1")
-        await operator.press("P")
-        await operator.until_sees("Only web1. The marks on vpn")

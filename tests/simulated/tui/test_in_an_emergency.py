@@ -10,7 +10,7 @@ from textual.events import Key
 
 from backends.clusters.simulated import SimulatedBackend
 from support.app_operator import STRIDE_S, at_the_app
-from support.app_scene import at_the_doctor, confirm, written
+from support.app_scene import at_the_doctor, choose_way_out, confirm, written
 from tui.messages import HistoryRequested
 from tui.screens.controller import Controller
 
@@ -30,7 +30,7 @@ async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, jo
             assert not operator.sees(f"● {said}")
 
 
-@pytest.mark.parametrize("key", "gaD")
+@pytest.mark.parametrize("key", "aD")
 async def test_a_dialog_counts_down_to_the_reboot(key, journal):
     async with small("stubborn", journal) as operator:
 
@@ -49,7 +49,7 @@ async def test_a_guarded_copy_that_never_arrives_is_still_a_problem(journal):
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
         operator.step_s = 0.1
-        await operator.press("g")
+        await choose_way_out(operator, "Keep copying")
         await confirm(operator)
         await operator.until_sees("stalled  guarded")
         assert "⚠ web1's migration" in operator.lines()[0]
@@ -302,7 +302,7 @@ async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(jour
         assert re.search(r"web1 .*migrated.*alpha → bravo", "\n".join(operator.lines()[:y]))
 
 
-@pytest.mark.parametrize("key", "gaD")
+@pytest.mark.parametrize("key", "aD")
 async def test_a_dialog_that_outlasts_the_migration_says_what_happened(key, journal):
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
@@ -320,8 +320,8 @@ async def test_quitting_asks_while_a_colleagues_move_is_about_to_reboot_a_guest(
         await operator.until_sees("REBOOT in")
         await operator.press("q")
         await operator.until_sees("Pacemaker reboots web1 in", step_s=0)
-        await operator.press("g")
-        await operator.until_sees("Guard the migration of web1", step_s=0)
+        await operator.press("D")
+        await operator.until_sees("The migration of web1", step_s=0)
 
 
 async def test_a_look_at_the_events_leaves_the_marks_of_rebooted_guests(journal):

@@ -7,6 +7,9 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
+from tui.session.tasks import TaskList
+from widgets.bars.tasks import Task
+from widgets.base.marks import Tone
 from widgets.board.layout import Layout
 
 
@@ -87,3 +90,29 @@ async def test_the_board_comes_back_as_it_was(
         assert operator.board.viewport.layout == before
         await operator.pilot.pause()
         assert operator.board.viewport.layout == before
+
+
+@pytest.mark.parametrize("size", [(80, 24), (80, 40), (120, 30)])
+async def test_no_card_moves_when_tasks_take_lines(journal, size, monkeypatch) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal, size) as operator:
+        board = operator.board
+
+        def places():
+            counts = enumerate(board.viewport.layout.counts)
+            return [board.viewport.place(c, card) for c, count in counts for card in range(count)]
+
+        before, height = places(), board.size.height
+        tasks = [Task(("working", Tone.BUSY))] * 3
+        monkeypatch.setattr(TaskList, "current", lambda *_: tasks)
+        await operator.until(lambda: board.size.height == height - 3, "covered")
+        await operator.until_sees("working")
+        assert places() == before
+
+
+async def test_columns_of_unequal_width_show_the_same_facts(journal) -> None:
+    async with at_the_app(SimulatedBackend(4, 8, 1, 0, "calm"), journal) as operator:
+        for width in range(104, 132, 4):
+            await operator.pilot.resize_terminal(width, 40)
+            await operator.pilot.pause()
+            y = operator.board.region.y + operator.board.viewport.place(0, 0).y
+            assert operator.lines()[y + 1].count("vCPU") in (0, 4)

@@ -65,6 +65,8 @@ def answers(operator: Operator) -> list[str]:
     dialogs = [screen for screen in operator.app.screen_stack[1:] if isinstance(screen, Modal)]
     titles = [str(screen.query_one("#dialog").border_title) for screen in dialogs]
     said = [f"{note.title} {note.message}" for note in operator.app._notifications]
+    if answer := operator.main.query_one("MessageLine").answer:
+        said.append(answer.plain)
     checklist = operator.main.switcher.current_name == "doctor" and not dialogs
     of = operator.main.query_one(DoctorView).selected_vm if checklist else None
     return [*titles, *said, *([of] if of else [])]
@@ -81,6 +83,7 @@ async def back_to_rest(operator: Operator) -> None:
         await operator.press("escape")
         await operator.pilot.pause()
     operator.app.clear_notifications()
+    operator.main.query_one("MessageLine").answer = None
 
 
 @pytest.mark.parametrize("view", [tab.NAME for tab in VIEWS if tab.NAME not in EMPTY])

@@ -117,3 +117,15 @@ async def test_an_address_stands_for_its_vm(
         address = (await read_addresses(backend, backend.cluster.vms))["web2"][0]
         await look_for(operator, f"{verb}{address}")
         await operator.until_sees(found)
+
+
+async def test_a_domain_is_found_a_node_is_rebooted_and_q_quits(journal, monkeypatch) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "by-hand"), journal) as operator:
+        quits = []
+        monkeypatch.setattr(operator.app, "action_quit", lambda: quits.append(True))
+        await choose_first(operator, "wiki")
+        await operator.until(lambda: operator.main.selection.domain == "wiki", "selected")
+        await choose_first(operator, "q")
+        await operator.until(lambda: quits, "quit")
+        await choose_first(operator, "reboot alpha")
+        await operator.until_sees("[ ] 2  bravo")

@@ -96,3 +96,19 @@ async def test_the_arrow_keys_choose_from_a_list_in_a_dialog(backend, journal):
         await operator.until_sees("o other")
         await operator.press("down")
         await operator.until_sees("variant 1")
+
+
+async def test_abort_finds_the_only_vm_whose_migration_failed(journal):
+    async with at_the_app(SimulatedBackend(3, 12, 1, 0, "failed"), journal) as operator:
+        await operator.until_sees("web1 is blocked")
+        operator.board.select("vpn")
+        await operator.press("a")
+        await operator.until_sees("Recover web1")
+
+
+async def test_the_footer_suggests_no_evacuation_of_a_dead_node(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.board.select(None, "charlie")
+        await operator.until_sees("e Evacuate")
+        backend.world.kill("charlie")
+        await operator.until(lambda: not operator.sees("e Evacuate"), "withdrawn")

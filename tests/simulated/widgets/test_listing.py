@@ -50,7 +50,7 @@ class ListingApp(App[None]):
 
     @on(Listing.MarkWanted)
     def _mark(self, event: Listing.MarkWanted) -> None:
-        self.marked ^= {event.vm}
+        self.marked ^= {*event.vms}
         self.show(self.cluster)
 
 

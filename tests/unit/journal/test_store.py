@@ -367,6 +367,7 @@ def test_names_on_disk_stay() -> None:
     assert tags == ["journal", "note", "closed"]
     assert fields(Header) == ["format", "vmferry"]
     assert {name for kind in KINDS.values() for name in fields(kind)} == {
+        "changes",
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands", "losses"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
@@ -394,7 +395,7 @@ def test_names_on_disk_stay() -> None:
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),
         *("start", "stop", "restart", "power off", "cleanup", "ban", "lift ban"),
-        *("refresh", "prefer", "lift preference"),
+        *("refresh", "prefer", "lift preference", "batch"),
         *("maintenance", "end maintenance", "unmanage", "manage"),
         *("node maintenance", "end node maintenance"),
         *("cluster maintenance", "end cluster maintenance", "confirm fencing", "fence test"),

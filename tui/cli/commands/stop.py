@@ -8,7 +8,7 @@ from backends.model.change import ChangeKind
 from backends.operations.change.rules import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.runner.change import resource_id, run_change, takes_consent
+from tui.cli.runner.change import SEVERAL, resource_id, run_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 
@@ -18,10 +18,11 @@ from tui.cli.session import Session
     short_help="Shut a VM down, and keep it stopped.",
     examples={
         "vmferry stop web1": "Shut web1 down",
+        "vmferry stop web1,web2 alpha": "Shut both down, in the cluster of alpha",
         "vmferry stop web1 --power-off": "Cut the power to a guest that does not respond",
     },
 )
-@click.argument("vm", shell_complete=names_of("vms"))
+@click.argument("vm", metavar=SEVERAL, shell_complete=names_of("vms"))
 @click.option("--power-off", is_flag=True, help="Cut the power instead: unsaved data is lost.")
 @takes_consent
 def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> int:
@@ -29,6 +30,8 @@ def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> in
 
     Shows which other guests would be stopped because they depend on it, and asks first. VM may
     also be another resource, a group or a clone.
+
+    Separate several VMs with commas. A further word is a HOST, unless -c names the cluster.
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
     return run_change(

@@ -8,6 +8,7 @@ import click
 
 from backends.backend import Backend
 from backends.journal.store import Journal
+from backends.model.commands import meta_changed_by
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.text import all_of, moment_text
 from backends.operations.core.spec import PastAction
@@ -26,7 +27,7 @@ from tui.cli.output import Tone, emit, say
 from tui.cli.runner.change import offer_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.runner.run import Invocation, invoke
-from tui.cli.runner.subject import Subject, state_words, vm_subject
+from tui.cli.runner.subject import Subject, state_words, vm_subject, vms_subject
 from tui.cli.session import Session
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"
@@ -74,8 +75,9 @@ async def _undo(number: int, cli: Invocation) -> None:
     if chosen.moves:
         await _offer_moves(cli, proposal, chosen)
     elif chosen.propose is not None:
-        document = {"change": "undo", "vm": proposal.name, "node": None}
-        subject = vm_subject(cli.backend, proposal.name)
+        document = {"change": "undo", "vm": proposal.name or None, "node": None}
+        several = vms_subject(cli.backend, meta_changed_by(chosen.edits))
+        subject = vm_subject(cli.backend, proposal.name) if proposal.name else several
         await cli.offer(proposal, document | actions_document(proposal), subject)
     else:
         await offer_change(cli, proposal)

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 import click
 
 from backends.analysis.states import is_down
 from backends.backend import Backend
 from backends.guest import name_at
-from backends.model.change import Change, ChangeKind
+from backends.model.change import Change, ChangeKind, Outcome
 from backends.model.cluster import Cluster
+from backends.model.errors import Unreachable, WorkflowFailed
 from backends.model.names import find_vm
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.change.batch import propose_changes
+from backends.operations.change.proofs import is_reached
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.change.vms import why_start_is_futile
@@ -21,11 +26,22 @@ from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import Invocation, invoke
-from tui.cli.runner.subject import Subject, node_state_words, state_of, state_words
+from tui.cli.runner.subject import Subject, node_state_words, state_of, state_words, vms_subject
 from tui.cli.session import Session
 
 Choose = Callable[[Cluster, str], Change | str]
 """Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
+SEVERAL = "VM[,VM...]"
+_GOALS = {
+    ChangeKind.START: Outcome.RUNNING,
+    ChangeKind.STOP: Outcome.STOPPED,
+    ChangeKind.POWER_OFF: Outcome.STOPPED,
+    ChangeKind.MAINTENANCE: Outcome.IN_MAINTENANCE,
+    ChangeKind.END_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
+    ChangeKind.UNMANAGE: Outcome.UNMANAGED,
+    ChangeKind.MANAGE: Outcome.MANAGED,
+}
+"""It is no failure if one of several VMs is skipped because it is in this state already."""
 takes_consent = takes_change_options(
     yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
     allow_reboot="With --yes: accept that such guests will be stopped.",
@@ -47,7 +63,7 @@ def vm_command(
         )
 
     callback.__doc__ = text
-    argument = click.argument("vm", shell_complete=names_of("vms"))
+    argument = click.argument("vm", metavar=SEVERAL, shell_complete=names_of("vms"))
     make = click.command(name, cls=Command, short_help=summary, examples=examples)
     return make(argument(takes_consent(callback)))
 
@@ -55,10 +71,27 @@ def vm_command(
 def run_change(
     session: Session, given: ChangeOptions, command: str, typed: str, choose: Choose
 ) -> int:
-    """Show the change that was chosen, ask, and carry it out."""
+    """Show the change that was chosen, ask, and carry it out. `typed` may list several VMs."""
+    words, hosts = [typed], click.get_current_context().params.get("host_words", ())
+    is_power = command in ("start", "stop", "restart")
+    if is_power and (session.options.cluster or session.is_demo):  # these exclude a HOST
+        others = tuple(each for each in session.options.hosts if each not in hosts)
+        session = replace(session, options=replace(session.options, hosts=others))
+        words, hosts = [typed, *hosts], ()
+
+    is_connected = False
 
     async def body(cli: Invocation) -> None:
-        name = await name_at(cli.backend, typed)
+        nonlocal is_connected
+        cluster, is_connected = cli.backend.cluster, True
+        for host in (each for each in hosts if cluster.vm(each) and not cluster.node(each)):
+            cli.printer.print_text(
+                f"{host} is taken for a HOST. For both VMs, write {typed},{host}"
+            )
+        name, *more = [await name_at(cli.backend, each) for each in _split(cluster, words)]
+        if more:
+            await _offer_changes(cli, [resource_id(cluster, n) for n in (name, *more)], choose)
+            return
         choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
         await cli.prepare()
         change = choose(cli.backend.cluster, name)
@@ -66,7 +99,37 @@ def run_change(
             change = await _explain_outage(cli.backend, name) or change
         await offer_change(cli, await propose_change(cli.context, change))
 
-    return invoke(session, given, command, body)
+    try:
+        return invoke(session, given, command, body)
+    except Unreachable as error:
+        if is_power and hosts and not is_connected:
+            hint = f"if {hosts[0]} is a VM and not a HOST, write {typed},{hosts[0]}"
+            error.fix = "; ".join(filter(None, (error.fix, hint)))
+        raise
+
+
+def _split(cluster: Cluster, words: Sequence[str]) -> list[str]:
+    """Split the words at commas, except for a domain that has one in its name."""
+    domains = {(vm.domain or "").casefold() for vm in cluster.vms}
+    lists = ([word] if word.casefold() in domains else word.split(",") for word in words)
+    return [name for names in lists for name in names if name] or [*words]
+
+
+async def _offer_changes(cli: Invocation, names: Sequence[str], choose: Choose) -> None:
+    choose(cli.backend.cluster, names[0])  # a misspelt node is an error before anything is done
+    await cli.prepare()
+    planned = {name: choose(cli.backend.cluster, name) for name in names}
+    proposal = await propose_changes(cli.context, planned)
+    kind = next(each.kind for each in planned.values() if isinstance(each, Change))
+
+    def require_all() -> None:
+        cluster, goal = cli.backend.cluster, _GOALS.get(kind, "")
+        if left := [row.vm for row in proposal.rows if not is_reached(cluster, goal, row.vm, "")]:
+            raise WorkflowFailed(f"skipped {some_of(left)}", fix="the plan says why")
+
+    document = {"change": kind.value, "vm": None, "node": None, **actions_document(proposal)}
+    subject = vms_subject(cli.backend, [*planned])
+    await cli.offer(proposal, document, subject, require_complete=require_all)
 
 
 async def _explain_outage(backend: Backend, name: str) -> str | None:

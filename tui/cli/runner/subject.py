@@ -26,6 +26,14 @@ def vm_subject(backend: Backend, vm: str) -> Subject:
     return Subject({"vm": vm}, lambda: state_of(backend, vm), lambda: state_words(backend, vm))
 
 
+def vms_subject(backend: Backend, vms: Sequence[str]) -> Subject:
+    def state() -> dict[str, object]:
+        each = [{"vm": vm, **state_of(backend, vm)} for vm in vms]
+        return {"state": None, "node": None, "vms": each}
+
+    return Subject({"vm": None}, state, lambda: "; ".join(state_words(backend, vm) for vm in vms))
+
+
 def node_subject(backend: Backend, name: str, vms: Sequence[str] | None = None) -> Subject:
     """`vms`: those whose places are reported with it."""
 
