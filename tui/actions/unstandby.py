@@ -107,7 +107,7 @@ class EndStandbyAction:
         if vms:
             self._returning[node] = vms
             text = f"{names(vms)} can move back to {node}: press b."
-            self._runner.ui.notify(text, "Move VMs back", timeout_s=20)
+            self._runner.ui.notify(text, timeout_s=20)
 
     async def _make_return(self, node: str, _variant: int) -> Confirmation:
         try:

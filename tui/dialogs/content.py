@@ -227,6 +227,9 @@ class Choices:
     def switch(self, name: str, key: str, text: str) -> Switch:
         return Switch(key, text, name in self, lambda: self._turn(name))
 
+    def tick(self, name: str) -> None:
+        self._ticked.add(name)
+
     def _turn(self, name: str) -> None:
         self._ticked ^= {name}
 

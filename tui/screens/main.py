@@ -114,6 +114,7 @@ class MainScreen(Screen[None]):
         self._task_list = TaskList(self.controller.runner, self.controller.reboot)
         self._wants_details: bool | None = None
         self._answer_timer: Timer | None = None
+        self._result: Content | None = None
         self._shown: Cluster | None = None
 
     @property
@@ -292,10 +293,14 @@ class MainScreen(Screen[None]):
             self._answer(styled("✔ ", Tone.OK) + styled(event.text), _RESULT_S)
         else:
             self._answer(styled(f"⚠ {event.text}", Tone.WARN))
+        self._result = self.query_one(MessageLine).answer
 
     def on_notice(self, event: messages.Notice) -> None:
-        tone = Tone.WARN if event.is_warning else Tone.TEXT
-        self._answer(styled(event.text, tone), event.timeout_s or _RESULT_S)
+        """Show a notice in the message line. A result that is still there stays above it."""
+        text = styled(event.text, Tone.WARN if event.is_warning else Tone.TEXT)
+        if self._result is not None and self.query_one(MessageLine).answer == self._result:
+            text = Content("\n").join((self._result, text))
+        self._answer(text, event.timeout_s or _RESULT_S)
 
     def _answer(self, text: Content | None, for_s: float = _ANSWER_S) -> None:
         """Show the answer to a key for a while, in a line that covers nothing."""

@@ -90,3 +90,18 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
         await operator.press("d")
         await operator.until_sees("[ ] b  keep the protection")
         assert not operator.sees("keep the constraint")
+
+
+async def test_a_dropped_vm_that_would_return_stays_by_default(backend, journal) -> None:
+    backend.world.guest("web1").preferences["alpha"] = 500
+    backend.world.state.configured()
+    async with at_the_app(backend, journal) as operator:
+        await operator.drag("web1", "charlie")
+        await operator.until_sees("[x] k  keep")
+        await operator.press("k")
+        await operator.until_sees("WILL RETURN")
+        await operator.press("k")
+        await operator.until_sees("would undo this move")
+        await operator.press("enter")
+        await there(operator)
+        assert preferred(operator) == ["charlie"]
