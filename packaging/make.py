@@ -13,7 +13,7 @@ from pathlib import Path
 
 from build_version import commit, version
 from toolchain import GLIBC, ROOT, prepare, run
-from tree import COMPLETIONS, MAN_PAGE, assemble
+from tree import COMPLETIONS, MAN_PAGE, MANUAL, assemble
 
 DIST, BUILD = ROOT / "dist", ROOT / "build"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -23,7 +23,7 @@ MAINTAINER = (
     os.environ.get("DIST_MAINTAINER") or f"{PROJECT['authors'][0]['name']} <root@localhost>"
 )
 URL, KEY = os.environ.get("DIST_URL"), os.environ.get("DIST_KEY")
-DOC = "usr/share/doc/vmferry"
+DOC = f"usr/{MANUAL}"
 HOME = "opt/vmferry"
 """Where the packages install the tree."""
 TOOLS = {
@@ -168,6 +168,7 @@ def _stage(tree: Path, root: Path, link: str) -> list[str]:
         (root / "usr" / name).parent.mkdir(parents=True)
         shutil.copy(tree / name, root / "usr" / name)
     _write_gzip(root / f"usr/{MAN_PAGE}.gz", (tree / MAN_PAGE).read_text())
+    shutil.copytree(tree / MANUAL, root / DOC)
     _write_gzip(root / DOC / "NEWS.gz", (ROOT / "CHANGELOG.md").read_text())
     names = ("bin/vmferry", f"{MAN_PAGE}.gz", *COMPLETIONS.values())
     return [f"/{HOME}", f"/{DOC}", *(f"/usr/{name}" for name in names)]

@@ -17,6 +17,7 @@ COMPLETIONS = {
     "fish": "share/fish/vendor_completions.d/vmferry.fish",
 }
 MAN_PAGE = "share/man/man1/vmferry.1"
+MANUAL = "share/doc/vmferry"
 
 _UNUSED_MODULES = (
     *("site-packages", "__pycache__", "config-*", "test", "_test*", "_xx*", "xx*", "ensurepip"),
@@ -43,7 +44,7 @@ def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
     run(python, "-IB", *compileall, "-s", tree, "-x", r"pygments/lexers/[a-z]", tree / STDLIB)
 
     _copy(ROOT / "packaging/launcher", tree / "bin/vmferry")
-    _copy(ROOT / "docs/vmferry.1", tree / MAN_PAGE)
+    install_documentation(wheel, tree)
     _copy(ROOT / "LICENSE", tree / "LICENSE")
     for shell, name in COMPLETIONS.items():
         (tree / name).parent.mkdir(parents=True)
@@ -61,6 +62,15 @@ def install_python(prefix: Path, tree: Path) -> Path:
     # unpacked library. Other users can write to some, such as /tmp. An empty one ends the search.
     ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w").close()
     return python
+
+
+def install_documentation(wheel: Path, tree: Path) -> None:
+    """Unpack the wheel's data files: the man page and the manual."""
+    with ZipFile(wheel) as archive:
+        for member in archive.namelist():
+            if name := member.partition(".data/data/")[2]:
+                (tree / name).parent.mkdir(parents=True, exist_ok=True)
+                (tree / name).write_bytes(archive.read(member))
 
 
 def _install_wheels(prefix: Path, wheel: Path, site: Path) -> None:

@@ -53,6 +53,11 @@ HOST = (
     "cluster of the configuration file, or the cluster that this machine belongs to."
 )
 
+MANUAL = (
+    "The manual is in /usr/share/doc/vmferry, or in share/doc/vmferry of the archive or the Python "
+    "environment. Start with README.md, or with docs/safety.md in an emergency."
+)
+
 LATER = frozenset(
     {"shutdown-cluster", "start-cluster", "move", "console", "fix", "adopt", "release"}
 )
@@ -151,7 +156,8 @@ def _is_host(ctx: click.Context, word: str) -> bool:
         "vmferry alpha --at 02:13": "Show it as it was at 02:13",
         "vmferry move --help": "Describe a command, with examples",
     },
-    epilog=f"{HOST} Exit codes: {', '.join(f'{code} {code.meaning}' for code in ExitCode)}.",
+    epilog=f"{HOST} Exit codes: {', '.join(f'{code} {code.meaning}' for code in ExitCode)}."
+    f"\n\n{MANUAL}",
 )
 @click.version_option(package_name="vmferry", message="%(package)s %(version)s")
 @AT

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 import click
 
 from tui.cli.exits import ExitCode
-from tui.cli.group import HOST, SECTIONS, vmferry
+from tui.cli.group import HOST, MANUAL, SECTIONS, vmferry
 from tui.cli.options import COMMON, CONNECTION, Command
 
 _FILES = (
@@ -44,6 +44,7 @@ def _page(ctx: click.Context) -> Iterator[str]:
     yield from _section("EXIT STATUS", _terms((str(code.value), code.meaning) for code in ExitCode))
     yield from _section("FILES", _terms(_FILES))
     yield from _section("EXAMPLES", _examples(vmferry))
+    yield from _section("SEE ALSO", _joined([MANUAL]))
 
 
 def _command(ctx: click.Context, command: Command) -> Iterator[str]:

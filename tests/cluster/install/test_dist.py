@@ -111,6 +111,7 @@ def test_the_rpm_installs_into_an_empty_root_and_leaves_no_file(tmp_path):
     rpm = ("rpm", "--root", tmp_path, "--dbpath", "/db")
     call(*rpm, "--install", built("*.rpm"))
     assert (tmp_path / "usr/share/man/man1/vmferry.1.gz").is_file()
+    assert (tmp_path / "usr/share/doc/vmferry/docs/safety.md").is_file()
     assert "web1" in call(tmp_path / "opt/vmferry/bin/vmferry", "demo", "status")
     call(tmp_path / "usr/bin/vmferry", "demo", "since", "yesterday 02:00 Europe/Berlin")
     call(*rpm, "--erase", "vmferry")
