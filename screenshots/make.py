@@ -1,4 +1,4 @@
-"""Make the pictures of the README: `python screenshots/make.py [--png FOLDER]`.
+"""Make the pictures of the README: `python screenshots/make.py [--png FOLDER] [NAME]...`.
 
 It drives the app itself on a simulated cluster whose clock stands still unless told, so that the
 same code gives the same pictures.
@@ -11,7 +11,7 @@ import asyncio
 import os
 import tempfile
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -182,6 +182,18 @@ async def doctor(shot: Still) -> None:
     await shot.pilot.press("down", "down")
 
 
+async def failover(shot: Still) -> None:
+    await shot.pilot.press("3", "tab", "tab")
+    await shot.until(lambda: "if lost" in shot.text())
+
+
+async def logs(shot: Still) -> None:
+    await board(shot)
+    await shot.wait(60)
+    await shot.pilot.press("5")
+    await shot.until(lambda: "migrate_to" in shot.text())
+
+
 async def large(shot: Still) -> None:
     shot.board.select(None, "node06")
 
@@ -202,12 +214,15 @@ PICTURES = {
     "rolling-reboot": Picture(rolling_reboot),
     "doctor": Picture(doctor, "unfit"),
     "why": Picture(why, "night"),
+    "failover": Picture(failover, "night", size=(120, 16)),
+    "logs": Picture(logs, size=(120, 24)),
     "large": Picture(large, cluster=(16, 500)),
 }
 
 
-async def make(png: Path | None) -> None:
-    for name, picture in PICTURES.items():
+async def make(names: Iterable[str], png: Path | None) -> None:
+    for name in names:
+        picture = PICTURES[name]
         async with still(picture) as shot:
             await picture.scene(shot)
             await shot.film(1)
@@ -224,10 +239,11 @@ async def make(png: Path | None) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Make the pictures of the README.")
     parser.add_argument("--png", type=Path, help="also put a PNG of each into this folder")
+    parser.add_argument("names", nargs="*", help=f"only some of: {', '.join(PICTURES)}")
     arguments = parser.parse_args()
     os.environ["TZ"] = "UTC"
     time.tzset()
-    asyncio.run(make(arguments.png))
+    asyncio.run(make(arguments.names or PICTURES, arguments.png))
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from support.cli import schema
+from support.manual import find_broken_links
 from support.paths import ROOT
 from tui.actions.registry import ACTIONS
 from tui.screens.keys import KEYS
@@ -118,11 +119,5 @@ def test_operations_and_analysis_never_read_the_arguments_of_a_command() -> None
     ]
 
 
-def test_pages_link_to_pages_that_are_there() -> None:
-    links = {
-        (page, link)
-        for page in PAGES
-        for link in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", page.read_text())
-    }
-    assert links
-    assert not {(page.name, link) for page, link in links if not (page.parent / link).exists()}
+def test_links_lead_to_existing_pages_and_headings() -> None:
+    assert PAGES and not find_broken_links(PAGES)

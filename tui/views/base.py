@@ -1,4 +1,4 @@
-"""What a view is: a page of a tab, with a cursor, a filter and keys of its own."""
+"""The base class of views. A view is one page of a tab, with its own cursor, filter and keys."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from widgets.base.table import KeyedTable
 
 
 class Tab(Enum):
-    """The value is its key."""
+    """A tab of the main screen. The value is the key that opens it."""
 
     BOARD = "1"
     LIST = "2"
@@ -37,7 +37,7 @@ class Tab(Enum):
 
 @dataclass
 class SelectionChanged(Message):
-    """The cursor of a view is on something else."""
+    """Posted when a view's cursor moves."""
 
 
 W = TypeVar("W", bound=Widget)
@@ -51,7 +51,7 @@ class View(Widget, Generic[W]):
     TAB: ClassVar[Tab]
     TITLE: ClassVar[str]
     ABOUT: ClassVar[str]
-    """What it shows, for the palette."""
+    """The view's description in the command palette."""
 
     BLANK = True  # its widget covers it, so Textual need not render it with every update
 
@@ -72,19 +72,19 @@ class View(Widget, Generic[W]):
         yield self.widget
 
     def enter(self) -> None:
-        """It is shown now."""
+        """Take the focus when the view becomes visible."""
         self.widget.focus()
 
     def highlighted(self) -> Selection:
-        """What keys act on."""
+        """Return the selection under the cursor."""
         return Selection()
 
     def cursor_at(self) -> Offset | None:
-        """Where its cursor is on the screen, for a menu; `None`: in the middle."""
+        """Return the cursor's screen position for a menu, or `None` to centre the menu."""
         return None
 
     def count(self) -> Count | None:
-        """What is worth knowing without opening it."""
+        """Return the count to show beside the view's title."""
         return None
 
     @on(KeyedTable.RowHighlighted)
@@ -96,11 +96,11 @@ class View(Widget, Generic[W]):
         self.open_row()
 
     def open_row(self) -> None:
-        """Enter was pressed on a row."""
+        """Handle Enter on a row."""
         self.show_on_board(self.highlighted())
 
     def show_on_board(self, chosen: Selection, at: float | None = None) -> None:
-        """Select it there. `at`: as the board was at that time, epoch seconds."""
+        """Select `chosen` on the board. `at`: show the board at that time, in epoch seconds."""
         self.app.post_message(HistoryRequested(at=at, chosen=chosen))
 
     def show_text(self, title: str, text: Content | None, chosen: Selection | None = None) -> None:
@@ -118,7 +118,7 @@ class View(Widget, Generic[W]):
 
     @property
     def row_count(self) -> int:
-        """How many rows the filters leave."""
+        """Return the number of rows that match the filters."""
         return cast(_Filtered, self.widget).found
 
     def filter(self, text: str) -> None:
@@ -126,7 +126,7 @@ class View(Widget, Generic[W]):
 
     @property
     def filters(self) -> tuple[str, ...]:
-        """What hides something now, each with its key."""
+        """Return the active filters, each with its key."""
         return (f"/ {self.filter_text}",) if self.filter_text.strip() else ()
 
     def show_all(self) -> None:
@@ -134,7 +134,7 @@ class View(Widget, Generic[W]):
         self.filter("")
 
     def reset(self) -> None:
-        """Forget what an action has opened it for."""
+        """Clear the state that an action set when it opened this view."""
         self.show_all()
 
 

@@ -9,7 +9,8 @@ import pytest
 from support.paths import ROOT
 from support.terminal import Terminal
 
-PAGES = [ROOT / "README.md", ROOT / "docs/json.md", *sorted((ROOT / "docs/guides").glob("*.md"))]
+REFERENCE = [ROOT / f"docs/{name}.md" for name in ("json", "history", "logs")]
+PAGES = [ROOT / "README.md", *REFERENCE, *sorted((ROOT / "docs/guides").glob("*.md"))]
 EXAMPLES = {
     command.partition("#")[0].strip(): output
     for page in PAGES
