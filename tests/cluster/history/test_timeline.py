@@ -91,7 +91,7 @@ async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> 
 
 
 @pytest.mark.long
-async def test_who_did_what_is_told_and_no_password(past: float, settled_lab: Lab) -> None:
+async def test_history_names_authors_and_hides_passwords(past: float, settled_lab: Lab) -> None:
     await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     entries = await told(settled_lab, past)
     by_kind = {(entry.kind, entry.vm or entry.node): entry for entry in entries}

@@ -132,7 +132,7 @@ async def test_the_past_is_what_a_witness_saw(calm: SimulatedBackend) -> None:
             assert {m.vm for m in past.cluster.migrations} == {m.vm for m in look.migrations}
 
 
-async def test_it_steps_from_decision_to_decision_and_says_where_it_stands(
+async def test_past_backend_steps_through_decisions_and_reports_its_position(
     night: SimulatedBackend,
 ) -> None:
     async with PastBackend(night.record, time.time()) as past:
@@ -162,7 +162,7 @@ async def test_verdicts_are_those_of_then(night: SimulatedBackend) -> None:
         assert "bravo" in (await past.preview(["api"], ["bravo"]))["bravo"].reasons[0]
 
 
-async def test_what_a_lost_node_had_decided_is_dark(calm: SimulatedBackend) -> None:
+async def test_decisions_of_a_lost_dc_are_a_gap(calm: SimulatedBackend) -> None:
     calm.world.advance(5)
     calm.world.kill("alpha")
     calm.world.advance(60)
@@ -182,7 +182,7 @@ async def test_its_fence_password_goes_no_further(night: SimulatedBackend) -> No
         assert secret not in await past.configuration()
 
 
-async def test_who_looks_back_changes_nothing(calm: SimulatedBackend) -> None:
+async def test_viewing_the_past_does_not_change_the_cluster(calm: SimulatedBackend) -> None:
     for _ in busy_hour(calm):
         pass
     before, version = calm.world.cluster(), calm.world.state.version

@@ -93,7 +93,7 @@ async def test_with_a_clock_2_s_ahead_the_cause_still_comes_before_its_effect() 
         assert len({reader.first(text).node for text in order}) > 1
 
 
-async def test_it_follows_a_node_through_its_loss_and_leaves_no_reader() -> None:
+async def test_follow_survives_node_loss_and_leaves_no_reader() -> None:
     async with calm() as backend:
         reader = Reader(backend, follow=True)
         await reader.until(lambda: readers(backend) == 3)

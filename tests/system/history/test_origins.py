@@ -37,7 +37,7 @@ async def of_a_vm_down_with_its_node(site: Folders) -> Explanation:
         return await explain(archive, "web", await archive.span(RECENTLY))
 
 
-async def test_it_is_told_before_all_that_is_looked_at(tmp_path: Path) -> None:
+async def test_ban_older_than_the_examined_inputs_is_reported(tmp_path: Path) -> None:
     site = Folders(tmp_path, ("alpha", "bravo"))
     for number, bans in enumerate((BANS[0], "", BANS[0], "".join(BANS))):
         at = 1000 + 10 * number
@@ -54,7 +54,7 @@ async def test_it_is_told_before_all_that_is_looked_at(tmp_path: Path) -> None:
     assert found.doubts == (NO_LOGS,)
 
 
-async def test_where_nothing_as_old_is_left_that_is_not_known(tmp_path: Path) -> None:
+async def test_origin_of_a_ban_is_unknown_without_old_inputs(tmp_path: Path) -> None:
     found = await of_a_vm_down_with_its_node(Folders(tmp_path, ("alpha", "bravo")))
     assert all(each.who is None and each.kind != "ban" for each in found.chain)
     assert found.doubts == (

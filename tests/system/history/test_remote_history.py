@@ -42,7 +42,7 @@ async def test_a_file_that_was_copied_there_later_counts_by_its_own_date(site: F
     assert [each.at for each in await archive.read(archive.files)] == [1000.0, 2000.25]
 
 
-async def test_what_was_read_is_not_fetched_again(site: Folders) -> None:
+async def test_fetched_inputs_are_cached(site: Folders) -> None:
     site.put("alpha", "pe-input-1.bz2", cib(1000), 1000)
     archive = NodeHistory(site)
     await archive.index()
@@ -111,7 +111,7 @@ async def test_a_planted_password_goes_no_further(site: Folders) -> None:
         assert "Pl4nted!" not in repr(each)
 
 
-async def test_what_a_newer_pacemaker_wrote_gives_a_clear_word_and_the_rest_goes_on(
+async def test_input_of_newer_pacemaker_fails_clearly_and_others_still_load(
     site: Folders,
 ) -> None:
     newer = cib(1100).replace(b"<cib ", b'<cib validate-with="pacemaker-9.9" ', 1)
@@ -150,7 +150,7 @@ async def test_the_board_never_stands_on_what_a_node_decided_that_was_cut_off(
         assert past.at == 1030
 
 
-async def test_what_a_node_has_said_of_a_moment_is_not_asked_again(site: Folders) -> None:
+async def test_status_of_a_past_moment_is_cached(site: Folders) -> None:
     """Who looks for a moment steps to and fro: that costs the nodes nothing."""
     for number in range(3):
         site.put("alpha", f"pe-input-{number}.bz2", cib(1000 + number * 100), 1000 + number * 100)
@@ -164,7 +164,7 @@ async def test_what_a_node_has_said_of_a_moment_is_not_asked_again(site: Folders
         assert site.asked == asked
 
 
-async def test_who_steps_on_has_the_next_files_from_one_question(site: Folders) -> None:
+async def test_stepping_prefetches_inputs_in_one_request(site: Folders) -> None:
     for number in range(12):
         site.put("alpha", f"pe-input-{number}.bz2", cib(1000 + number * 100), 1000 + number * 100)
     async with PastBackend(NodeHistory(site), 1000) as past:
@@ -177,7 +177,7 @@ async def test_who_steps_on_has_the_next_files_from_one_question(site: Folders) 
     assert len([argv for _, argv in site.asked if argv[0] == "tar"]) <= 3
 
 
-async def test_what_makes_no_small_question_is_fetched_one_by_one(site: Folders) -> None:
+async def test_large_inputs_are_fetched_one_by_one(site: Folders) -> None:
     """A thin line waits for each step, not for those that may follow."""
     for number in range(8):
         noise = "".join(f"<!-- {os.urandom(20_000).hex()} -->")
@@ -200,7 +200,7 @@ async def test_no_node_is_asked_for_every_state(site: Folders) -> None:
     assert sorted(shown, key=str) == ["alpha", "alpha", "bravo", "bravo"]
 
 
-async def test_where_a_node_is_gone_another_tells(tmp_path: Path) -> None:
+async def test_another_node_answers_when_one_is_lost(tmp_path: Path) -> None:
     site = Folders(tmp_path, ("alpha", "bravo"))
     for number in range(3):
         site.put("alpha", f"pe-input-{number}.bz2", cib(1000 + number * 100), 1000 + number * 100)

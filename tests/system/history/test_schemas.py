@@ -109,9 +109,7 @@ async def test_a_configuration_is_checked_once(settled_lab: Lab, cib: str) -> No
     assert site.schemas == [checked, "none", "none"]
 
 
-async def test_what_pacemaker_changes_before_it_reads_it_is_changed_each_time(
-    settled_lab: Lab, cib: str
-) -> None:
+async def test_schema_upgrade_is_applied_to_every_input(settled_lab: Lab, cib: str) -> None:
     """3.0 takes the time from the order, and says so."""
     site = Overheard(settled_lab)
     ordered = constrained(cib, ORDER_OF_A_TIME)
@@ -131,7 +129,7 @@ async def test_a_crm_mon_that_cannot_leave_out_the_operations_shows_the_same(set
     assert len(site.schemas) == 2
 
 
-async def test_what_does_not_conform_is_not_shown(settled_lab: Lab, cib: str) -> None:
+async def test_input_that_violates_the_schema_is_rejected(settled_lab: Lab, cib: str) -> None:
     async with NodeHistory(Overheard(settled_lab)) as archive:
         await shown(settled_lab, archive, cib)
         with pytest.raises(Unknown, match="does not conform"):

@@ -192,12 +192,12 @@ def test_under_a_migration_limit_the_next_one_waits() -> None:
     assert waiting(limited("0")) == []
 
 
-def test_one_that_waits_still_runs() -> None:
+def test_vm_waiting_to_migrate_counts_as_running() -> None:
     assert place(limited("1"), "vm2") == (VMState.RUNNING, "alpha")
 
 
 @pytest.mark.parametrize("flags", ['managed="false"', 'blocked="true"', 'failed="true"'])
-def test_one_that_cannot_move_does_not_wait(flags: str) -> None:
+def test_immovable_vm_is_not_listed_as_waiting(flags: str) -> None:
     assert waiting(limited("1", flags=flags)) == []
 
 
@@ -291,7 +291,7 @@ def test_an_instance_too_many_of_a_vm_is_where_it_runs() -> None:
     assert place(cluster, "vm1") == (VMState.RUNNING, "alpha")
 
 
-def test_what_ran_on_a_lost_node_is_unknown_though_crm_mon_says_started() -> None:
+def test_vm_on_a_lost_node_is_unknown_though_crm_mon_says_started() -> None:
     cluster = shown_cluster(answer("crm_mon-everything"), answer("cib-everything"))
     assert place(cluster, "lost") == (VMState.UNKNOWN, "delta")
     assert place(cluster, "broken") == (VMState.FAILED, "alpha")

@@ -95,7 +95,9 @@ def meaning(text: bytes) -> tuple[object, ...]:
     ],
     ids=lambda sequence: " ; ".join(map(str, sequence)),
 )
-def test_it_is_what_the_real_commands_write(tmp_path: Path, sequence: Sequence[Command]) -> None:
+def test_edits_match_what_the_real_commands_write(
+    tmp_path: Path, sequence: Sequence[Command]
+) -> None:
     file = tmp_path / "cib.xml"
     file.write_bytes(START)
     for command in sequence:
@@ -132,7 +134,7 @@ def test_a_ban_on_the_target_is_lifted_and_one_elsewhere_stays(tmp_path: Path) -
 
 @pytest.mark.lab
 @pytest.mark.usefixtures("tools")
-def test_what_names_a_node_that_left_is_not_cleared_and_can_be_deleted(tmp_path: Path) -> None:
+def test_constraint_on_a_removed_node_survives_clear_but_can_be_deleted(tmp_path: Path) -> None:
     """Such constraints outlast their node, and the end of a move must not wait for them."""
     ban = (
         '<rsc_location id="cli-ban-vm1-on-{0}" rsc="vm1" role="Started" node="{0}" '

@@ -82,7 +82,7 @@ def test_the_resources_are_as_before(tmp_path: Path, before: str) -> None:
 
 
 @pytest.mark.parametrize("before", [CASES["own"], CASES["template"]], ids=["own", "template"])
-def test_what_somebody_has_changed_meanwhile_stays(before: str) -> None:
+def test_revert_keeps_a_colleagues_change(before: str) -> None:
     text = cib(before)
     protected = after(text, [protection(text)])
     ours = etree.fromstring(protected).find(".//primitive//op[@name='migrate_to']").get("id")

@@ -30,7 +30,7 @@ def test_a_vm_has_its_score_on_each_node() -> None:
     assert found == {"alpha": 0, "bravo": 1_000_000, "charlie": -1_000_000}
 
 
-def test_what_is_no_answer_is_an_error() -> None:
+def test_invalid_scores_output_raises() -> None:
     with pytest.raises(CommandFailed, match="exited with 76"):
         parse_scores(ENDED % 76, b"", "web1")
     for answer in (b"", b"<crm_mon/>" + ENDED % 0, SAID[:200] + ENDED % 0):

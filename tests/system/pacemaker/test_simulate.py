@@ -128,7 +128,7 @@ class TestTheScheduler:
         assert [action.resource for action in prediction.moved] == ["vm1"]
         assert "vm2" not in {action.resource for action in prediction.cleared or ()}
 
-    def test_what_depends_on_it_is_told(self) -> None:
+    def test_prediction_includes_dependents(self) -> None:
         colocated = (
             '<rsc_colocation id="c" rsc="vm2" with-rsc="vm1" score="INFINITY"/>'
             '<rsc_order id="o" first="vm1" then="vm2"/>'

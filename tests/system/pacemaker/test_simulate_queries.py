@@ -91,7 +91,9 @@ class TestPredictions:
     @pytest.mark.parametrize(
         "bravo", [{}, {"connected": False}, {"answers": False}], ids=["able", "away", "lost"]
     )
-    def test_where_others_count_the_nodes_share_the_work(self, bravo: dict[str, bool]) -> None:
+    def test_nodes_share_simulations_when_vms_influence_each_other(
+        self, bravo: dict[str, bool]
+    ) -> None:
         """Without stickiness the scheduler spreads the VMs, and others move along."""
         hosts = {"alpha": ThisMachine(), "bravo": ThisMachine(**bravo), "charlie": ThisMachine()}
         found = predicted(fifty(), hosts)

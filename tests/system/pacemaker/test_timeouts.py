@@ -77,7 +77,7 @@ WRITTEN = [
         (operation('timeout="77s"', name="monitor"), ""),
     ],
 )
-def test_it_is_the_timeout_that_the_scheduler_hands_out(
+def test_parsed_timeout_matches_the_schedulers(
     tmp_path: Path, operations: str, op_defaults: str
 ) -> None:
     data = cib(

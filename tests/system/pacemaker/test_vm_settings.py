@@ -41,7 +41,7 @@ def settings(text: bytes) -> object:
     [(TEMPLATE + LENT, (180, 180)), (OWN, (300, 20)), (vm("vm1"), (20, 20))],
     ids=["template", "half", "none"],
 )
-def test_what_blocks_a_failed_migration_keeps_all_other_options(
+def test_protection_keeps_the_other_operation_options(
     tmp_path: Path, resources: str, timeouts: tuple[int, int]
 ) -> None:
     """An operation of its own takes the place of its template's as a whole: a timeout that fell to
@@ -96,7 +96,9 @@ def test_maintenance_that_a_command_cannot_set_is_known_before() -> None:
         }.items()
     ],
 )
-def test_where_pacemaker_does_not_look_for_it(constraints: str, unprobed: tuple[str, ...]) -> None:
+def test_unprobed_nodes_are_read_from_constraints(
+    constraints: str, unprobed: tuple[str, ...]
+) -> None:
     assert parse_cib(cib(vm("vm1"), constraints=constraints)).unprobed.get("vm1", ()) == unprobed
 
 

@@ -39,7 +39,7 @@ def asked(tool: tuple[str, ...], text: bytes, where: Path) -> bytes:
 @pytest.mark.usefixtures("tools")
 @settings(max_examples=30, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(ODD, min_size=1, max_size=20))
-def test_what_cibadmin_writes_is_read_as_it_was_meant(tmp_path: Path, values: list[str]) -> None:
+def test_values_survive_a_round_trip_through_cibadmin(tmp_path: Path, values: list[str]) -> None:
     text = cib("".join(vm(f"v{n}", {"description": value}) for n, value in enumerate(values)))
     root = xml.parse(asked(("cibadmin", "--query"), text, tmp_path), "cibadmin")
     read = [pair.get("value") for pair in root.iterfind(".//meta_attributes/nvpair")]
@@ -77,7 +77,7 @@ def test_a_byte_of_another_encoding_blinds_nobody() -> None:
     assert primitive.get("description") == "B\ufffdro"
 
 
-def test_what_cannot_be_read_is_named() -> None:
+def test_parse_error_names_the_attribute_and_resource() -> None:
     text = with_description("Keller & Co").replace(b"<primitive ", b'<primitive id="zeit" ', 1)
     with pytest.raises(BadAnswer, match="in description of primitive zeit"):
         parse_cib(text)
@@ -129,7 +129,7 @@ def test_an_exit_reason_is_shown_in_words(written: str, meant: str) -> None:
     assert failure.reason == meant
 
 
-def test_where_an_agent_gave_no_reason_its_exit_code_speaks() -> None:
+def test_failure_reason_falls_back_to_exit_status() -> None:
     for none in ('exitreason="none"', 'exitreason=""', ""):
         (failure,) = parse_status(failed(f'op_key="v_start_0" {none} exitstatus="busy"')).failures
         assert failure.reason == "busy"

@@ -17,17 +17,17 @@ MOST_BYTES = 1 << 20
 
 
 @given(st.binary())
-def test_what_was_packed_is_as_it_was(text: bytes) -> None:
+def test_decompress_restores_compressed_data(text: bytes) -> None:
     assert decompress(lzma.compress(text), most_bytes=MOST_BYTES) == text
 
 
 @given(st.binary().filter(lambda text: not text.startswith(b"\xfd7zXZ")))
-def test_what_was_not_is_left_as_it_is(text: bytes) -> None:
+def test_decompress_passes_plain_data_through(text: bytes) -> None:
     assert decompress(text, most_bytes=MOST_BYTES) == text
 
 
 @given(st.data())
-def test_nothing_is_believed_that_breaks_off(data: st.DataObject) -> None:
+def test_truncated_compressed_data_is_rejected(data: st.DataObject) -> None:
     packed = lzma.compress(b"<cib/>" * 100)
     end = data.draw(st.integers(6, len(packed) - 1))
     with pytest.raises(BadAnswer, match="is truncated"):
@@ -35,7 +35,7 @@ def test_nothing_is_believed_that_breaks_off(data: st.DataObject) -> None:
 
 
 @given(st.data())
-def test_nothing_is_believed_that_was_damaged(data: st.DataObject) -> None:
+def test_damaged_compressed_data_never_gives_wrong_output(data: st.DataObject) -> None:
     text = b"<cib/>" * 100
     packed = bytearray(lzma.compress(text))
     packed[data.draw(st.integers(6, len(packed) - 1))] ^= data.draw(st.integers(1, 255))

@@ -73,7 +73,7 @@ async def test_a_machine_that_says_nothing_is_given_up(connect: Connect, site: S
             await connect("alpha", connect_timeout_s=0.2).first_reachable()
 
 
-async def test_when_none_answers_each_reason_is_said(
+async def test_error_lists_the_reason_for_each_unreachable_host(
     serve: Serve, connect: Connect, site: Site
 ) -> None:
     await serve("alpha", known=False)
@@ -323,7 +323,7 @@ def test_hosts_are_given_as_ssh_takes_them(text: str, address: Address) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "-oProxyCommand=x", "a b", "root@", "@alpha", "a;b", "a\nb"])
-def test_what_is_no_host_is_refused(text: str) -> None:
+def test_invalid_address_is_refused(text: str) -> None:
     with pytest.raises(BadConfiguration):
         Address.parse(text)
 

@@ -147,7 +147,7 @@ def busy_daemon(site: Site) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("busy_daemon")
-async def test_who_takes_long_for_each_answer_is_not_silent(site: Site, alpha: Server) -> None:
+async def test_slow_node_does_not_count_as_silent(site: Site, alpha: Server) -> None:
     """At each of the looks between two beats the version is asked for."""
     happens(site, 1, standby=False)
     cluster(site, "exec sleep 1000")
@@ -162,7 +162,7 @@ async def test_who_takes_long_for_each_answer_is_not_silent(site: Site, alpha: S
         assert listeners(backend) == 1
 
 
-async def test_what_came_while_the_loop_was_held_is_heard_before_silence_is_judged(
+async def test_pending_output_is_read_before_a_node_counts_as_silent(
     site: Site, alpha: Server
 ) -> None:
     """So it is after a process was stopped, too."""
@@ -223,9 +223,7 @@ def test_a_change_that_no_counter_tells_is_told_within_four_seconds(site: Site) 
         stream.stdin.close()
 
 
-async def test_what_changes_between_two_looks_of_one_reading_is_not_lost(
-    site: Site, alpha: Server
-) -> None:
+async def test_change_between_status_and_cib_queries_is_not_lost(site: Site, alpha: Server) -> None:
     """The status is told, then all changes, then the CIB answers; nothing tells of it again."""
     happens(site, 1, standby=False)
     cluster(site, "exec sleep 1000")
@@ -240,7 +238,9 @@ async def test_what_changes_between_two_looks_of_one_reading_is_not_lost(
         await shown(backend, NodeState.STANDBY)
 
 
-async def test_what_is_told_again_while_it_is_read_is_read_once(site: Site, alpha: Server) -> None:
+async def test_repeated_notification_during_a_read_causes_no_second_read(
+    site: Site, alpha: Server
+) -> None:
     """As on a slow line, or of many VMs: of five looks at the version at least one tells it."""
     happens(site, 1, standby=False)
     cluster(site, "exec /bin/sleep 1000")
@@ -281,7 +281,7 @@ async def test_the_other_nodes_are_connected_to_before_anything_is_known_of_them
     assert (alpha.logins, charlie.attempts) == (1, 0)
 
 
-async def test_who_only_wants_a_look_has_no_node_listen(site: Site, alpha: Server) -> None:
+async def test_single_read_starts_no_watcher(site: Site, alpha: Server) -> None:
     """It would cost the node a process that watches, and a version, for nobody."""
     happens(site, 1, standby=False)
     cluster(site, "cat")
@@ -291,7 +291,7 @@ async def test_who_only_wants_a_look_has_no_node_listen(site: Site, alpha: Serve
     assert "vmferry-watch" not in sent(backend)
 
 
-async def test_what_changes_before_anybody_listens_is_not_lost(site: Site, alpha: Server) -> None:
+async def test_change_before_the_watcher_starts_is_not_lost(site: Site, alpha: Server) -> None:
     happens(site, 1, standby=False)
     cluster(site, "cat")
     async with LiveBackend(["alpha"], Login(ssh_config=site.config)) as backend:

@@ -137,7 +137,7 @@ async def test_checking_cannot_be_switched_off(
     assert server.attempts == 0
 
 
-async def test_it_cannot_be_switched_off_for_a_jump_host_either(
+async def test_host_key_check_cannot_be_disabled_for_a_jump_host(
     alpha: Server, serve: Serve, connect: Connect, site: Site
 ) -> None:
     site.say("Host beta", "  ProxyJump alpha")

@@ -126,7 +126,9 @@ async def test_a_refusal_by_sudo_is_known_in_any_language(
             await anext(lines)
 
 
-async def test_what_sudo_forbids_is_known_without_running_it(sudoer: Host, site: Site) -> None:
+async def test_sudo_permission_is_checked_without_running_the_command(
+    sudoer: Host, site: Site
+) -> None:
     site.program("crm_resource", "touch ran")
     site.program("cibadmin", "touch ran")
     site.program("sudo", '[ "$1 $2 $3 $4" = "-n -l -- crm_resource" ]')
@@ -145,7 +147,7 @@ async def test_a_failing_command_is_not_taken_for_sudos_refusal(sudoer: Host, si
     assert (await sudoer.run(["false"])).exit_status == 1
 
 
-async def test_what_a_shell_has_begun_through_sudo_ends_with_it(
+async def test_children_of_a_sudo_shell_end_with_it(
     sudoer: Host, site: Site, tmp_path: Path
 ) -> None:
     """sudo passes a signal on to one process only, and nobody else may send root's any."""

@@ -8,7 +8,7 @@ from support.ssh.site import Site
 from support.ssh.sshd import Server
 
 
-async def test_what_repeats_itself_is_sent_once(alpha: Server, connect: Connect) -> None:
+async def test_connection_is_compressed(alpha: Server, connect: Connect) -> None:
     host = await connect("alpha").first_reachable()
     assert isinstance(host, SshHost)
     said = await host.run(("cat",), stdin=b"<nvpair/>\n" * 100_000)
@@ -18,7 +18,7 @@ async def test_what_repeats_itself_is_sent_once(alpha: Server, connect: Connect)
         assert connection.get_extra_info(way) == "zlib@openssh.com"
 
 
-async def test_it_is_encrypted_by_what_costs_least_unless_somebody_wants_another_way(
+async def test_cheapest_cipher_is_used_unless_another_is_configured(
     alpha: Server, connect: Connect, site: Site
 ) -> None:
     for wanted, found in ((None, "aes128-gcm@openssh.com"), ("aes256-ctr", "aes256-ctr")):

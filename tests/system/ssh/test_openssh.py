@@ -114,7 +114,7 @@ async def none_runs(*command: str) -> None:
             await asyncio.sleep(0.02)
 
 
-async def test_nothing_goes_on_there_when_the_connection_is_lost(
+async def test_remote_processes_end_when_the_connection_is_lost(
     real: Host, sshd: psutil.Process
 ) -> None:
     """As when vmferry is killed: nothing can be sent any more."""
@@ -136,7 +136,7 @@ async def anext_of(host: Host, argv: list[str]) -> str:
         return await anext(lines)
 
 
-async def test_nothing_goes_on_there_when_vmferry_ends_after_a_timeout(
+async def test_remote_processes_end_when_vmferry_exits_after_a_timeout(
     real: Host, sshd: psutil.Process
 ) -> None:
     with pytest.raises(TimedOut):
@@ -146,7 +146,7 @@ async def test_nothing_goes_on_there_when_vmferry_ends_after_a_timeout(
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-async def test_nothing_goes_on_there_when_vmferry_is_ended(
+async def test_remote_processes_end_when_vmferry_gets_a_signal(
     sshd: psutil.Process, site: Site, number: signal.Signals
 ) -> None:
     for tool in ("crm_mon", "cibadmin", "crm_node"):
@@ -180,7 +180,7 @@ async def test_a_change_ends_there_by_itself_when_nothing_can_be_sent(
             session.resume()
 
 
-async def test_what_the_login_shell_prints_is_no_answer(real: Host, tmp_path: Path) -> None:
+async def test_login_shell_output_is_stripped(real: Host, tmp_path: Path) -> None:
     (tmp_path / ".bashrc").write_text("printf '*** authorised use only ***'; echo careful >&2\n")
     answer = await real.run(["sh", "-c", "echo one; echo two >&2"])
     assert (answer.stdout, answer.stderr) == (b"one\n", b"two\n")

@@ -62,7 +62,7 @@ async def test_every_word_arrives_as_it_was_sent(host: Host, words: list[str]) -
 
 
 @pytest.mark.parametrize("argv", [[], ["echo", "a\0b"], ["echo", "\ud800"]])
-async def test_what_no_command_line_can_carry_is_refused(host: Host, argv: list[str]) -> None:
+async def test_arguments_unfit_for_a_command_line_are_refused(host: Host, argv: list[str]) -> None:
     with pytest.raises(Refused):
         await host.run(argv)
 

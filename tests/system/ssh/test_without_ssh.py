@@ -32,7 +32,7 @@ async def test_the_configuration_is_read_by_asyncssh(
     assert (set(alpha.users), set(beta.users)) == ({"tester"}, {"operator"})
 
 
-async def test_what_asyncssh_cannot_read_is_said_with_the_fix(
+async def test_unsupported_ssh_config_is_reported_with_a_fix(
     no_ssh: None, connect: Connect, site: Site
 ) -> None:
     site.say("Host alpha", "  ConnectTimeout 5s")

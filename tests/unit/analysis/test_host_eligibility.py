@@ -68,7 +68,7 @@ def test_whom_only_the_end_of_a_move_would_lead_astray_stays_where_it_is() -> No
     assert "the constraint of the move stays" in verdict.reasons[0]
 
 
-def test_nobody_leaves_his_node_for_a_guest() -> None:
+def test_standby_move_to_guest_node_counts_as_reboot() -> None:
     plan = make_evacuation_plan(PICTURE, "alpha", [ASTRAY], {"web1": "bravo"})
     leaving = next(each for each in plan.vms if each.vm == "web2")
     assert (leaving.by_standby, leaving.standby_target) == (Outcome.REBOOT, None)

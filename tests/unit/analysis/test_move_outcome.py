@@ -249,7 +249,7 @@ FAILED_TO_LEAVE = (did("alpha", "start", 1), did("alpha", "migrate_to", 5, rc=1)
         ),
     ],
 )
-def test_where_it_may_run_of_what_pacemaker_counts_on(
+def test_history_narrows_nodes_of_multi_active_vm(
     what: str, history: tuple[Operation, ...], found: tuple[str, ...]
 ) -> None:
     held = replace(vm("web1"), nodes=("alpha", "bravo"), history=history)

@@ -118,7 +118,7 @@ def test_a_fencing_is_told_though_all_that_led_to_it_burned_with_the_dc() -> Non
     assert told == [("node-fenced", "alpha"), ("node-back", "alpha")]
 
 
-def test_where_the_first_input_shows_a_lost_node_already_that_is_told() -> None:
+def test_node_already_lost_in_the_first_input_is_reported() -> None:
     """The DC that had recorded what was before is the node that was lost."""
     started = {("web", "bravo"): [operation("start", 1025)]}
     inputs = [
@@ -156,7 +156,7 @@ def test_fencing_that_fails_again_and_again_is_one_entry_and_why_a_vm_is_down() 
 
 
 @pytest.mark.parametrize("quiet_since", [990, 90])
-def test_what_failed_as_often_as_it_may_bars_the_vm_and_that_explains_its_start_elsewhere(
+def test_migration_threshold_explains_a_start_elsewhere(
     quiet_since: int,
 ) -> None:
     """Where the VM ran is known, though nothing was recorded for long."""
@@ -251,7 +251,7 @@ def test_the_entry_that_is_meant_is_asked_about_be_it_not_the_gravest() -> None:
     assert chain_of(entries, "web", EventRef(5000, "as it was seen")) == ()
 
 
-def test_what_was_seen_of_a_node_late_is_not_what_a_vm_did_there_meanwhile() -> None:
+def test_late_node_event_is_not_confused_with_a_vm_event() -> None:
     """A busy board: its next picture came when the VM had left the standby node already."""
     moved = {
         ("web", "alpha"): [operation("migrate_to", 1001, 20, call=20, to="charlie")],

@@ -29,7 +29,7 @@ def storage(role: str = "Started", history: str = "storage") -> TransitionInput:
     return taken(data.replace(b"<lrm_resources>", there.encode(), 1), 1000)
 
 
-def test_what_a_vm_needs_was_stopped() -> None:
+def test_stop_is_explained_by_a_disabled_dependency() -> None:
     assert (
         reason_of(STOP, [STOP], storage("Stopped")) == "it needs cl, whose target role is Stopped"
     )
@@ -71,7 +71,7 @@ def test_a_vm_is_stopped_with_what_it_is_ordered_after() -> None:
     assert reason_of(restart, [restart], then) is None
 
 
-def test_what_changed_counts_where_the_input_says_nothing() -> None:
+def test_reason_falls_back_to_the_last_change() -> None:
     then = taken(cib(1000, RUNS), 1000)
     assert reason_of(STOP, [STOP], then, "the rule night has another result") == (
         "the rule night has another result"

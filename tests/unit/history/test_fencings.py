@@ -26,7 +26,7 @@ def test_a_fencing_says_when_and_by_whom() -> None:
     assert "by charlie" in fenced.text and "bravo" in fenced.text
 
 
-def test_what_is_no_answer_says_nothing() -> None:
+def test_invalid_fencing_history_gives_no_events() -> None:
     assert parse_history(b"") == parse_history(b"stonith_admin: no") == ()
 
 

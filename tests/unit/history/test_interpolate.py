@@ -68,7 +68,7 @@ def test_a_failure_ends_when_it_is_answered(
     assert history(BEFORE, answer, at) == {("start", False), ("migrate_to", still_copied)}
 
 
-def test_nothing_that_a_decision_did_not_know_had_begun_by_then() -> None:
+def test_decision_is_dated_before_operations_it_did_not_know() -> None:
     decided = taken(cib(1000, {("web", "alpha"): [operation("start", 900)]}), 1000)
     later = taken(cib(1001, {("web", "alpha"): [operation("stop", 1000, 0.8)]}), 1001)
     assert decided.at == 1000.5
@@ -97,7 +97,7 @@ def test_the_target_of_a_copy_that_broke_off_is_stopped_at_once(there: list[str]
     assert [(each.task, each.pending, each.at) for each in stopped] == [("stop", False, 1003)]
 
 
-def test_what_ran_there_is_not_said_to_be_stopped_before_it_starts_anew() -> None:
+def test_restarted_vm_is_not_shown_as_stopped_before_its_start() -> None:
     """Its stop has lost its times as well, but nobody can say how long that one took."""
     anew = taken(cib(1020, {("web", "alpha"): [operation("start", 1010, call=30)]}), 1020)
     then = parse_cib(cib_at(BEFORE, anew, 1005)).history["web"]

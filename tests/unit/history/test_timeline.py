@@ -104,7 +104,7 @@ def test_a_standby_names_who_set_it_and_a_colleagues_tool() -> None:
     assert (off.kind, off.who) == ("standby-over", "bob with crm_resource on alpha")
 
 
-def test_what_the_cluster_itself_wrote_is_nobodys_doing() -> None:
+def test_change_written_by_the_cluster_has_no_author() -> None:
     constraint = '<rsc_location id="cli-prefer-web" rsc="web" node="bravo" score="INFINITY"/>'
     inputs = [
         taken(cib(990, RUNS), 990),

@@ -23,7 +23,7 @@ def test_clocks_that_may_agree_are_not_pulled_apart() -> None:
     assert likely_offsets({**alike, "c": ClockOffset(1.9, 2.1)}) == {"a": 0, "b": 0, "c": 2.0}
 
 
-def test_where_this_machine_is_wrong_the_nodes_still_agree() -> None:
+def test_node_offsets_agree_when_the_local_clock_is_wrong() -> None:
     found = likely_offsets({"a": ClockOffset(3600.0, 3600.1), "b": ClockOffset(3600.05, 3600.2)})
     assert found["a"] == found["b"]
     assert 3600.05 <= found["a"] <= 3600.1

@@ -154,7 +154,7 @@ def test_a_fast_clock_is_put_right() -> None:
      "qemu:web1", "qemu:web1\t-device x", "corosync:Abc 99 99:99:99 a corosync notice x", "other",
      "libvirt:2026-99-99 99:99:99.0+0000: 1: info : x"],
 )  # fmt: skip
-def test_nothing_breaks_it(raw: str) -> None:
+def test_parser_accepts_arbitrary_text(raw: str) -> None:
     parse(raw)
 
 

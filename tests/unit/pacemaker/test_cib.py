@@ -157,7 +157,7 @@ def test_a_cib_without_sections_has_nothing_to_say() -> None:
 @pytest.mark.parametrize(
     "data", [b"", b"<cib/>", b'<cib epoch="x"/>', b"<nodes/>", b"Call cib_query failed (-62)"]
 )
-def test_what_is_no_cib_is_a_bad_answer(data: bytes) -> None:
+def test_invalid_cib_raises_bad_answer(data: bytes) -> None:
     with pytest.raises(BadAnswer):
         parse_cib(data)
 

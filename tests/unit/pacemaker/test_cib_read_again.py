@@ -39,7 +39,7 @@ def kept(again: Cib, before: Cib) -> list[str]:
     return [one.id for one in again.vms if any(one is other for other in before.vms)]
 
 
-def test_what_is_another_vm_s_own_configuration_leaves_the_others_as_they_were() -> None:
+def test_change_to_one_vm_reuses_the_other_parsed_vms() -> None:
     before, text = parse_cib(two()), two().replace(b'value="true"', b'value="false"')
     again = parse_cib(text, before=before)
     assert again == parse_cib(text)
@@ -55,7 +55,7 @@ def test_what_is_another_vm_s_own_configuration_leaves_the_others_as_they_were()
         (b"pacemaker-3.8", b"pacemaker-3.9"),
     ],
 )
-def test_what_counts_for_all_changes_all(old: bytes, new: bytes) -> None:
+def test_global_change_reparses_all_vms(old: bytes, new: bytes) -> None:
     before, text = parse_cib(two()), two().replace(old, new)
     again = parse_cib(text, before=before)
     assert kept(again, before) == []
@@ -111,7 +111,7 @@ def test_nor_does_what_is_the_same_or_nearly(text: bytes, seed: int) -> None:
         (b"</lrm_resources>", b'<lrm_resource id="alone"/></lrm_resources>'),
     ],
 )
-def test_what_was_read_as_a_whole_is_so_again(old: bytes, new: bytes) -> None:
+def test_reparsing_a_fully_parsed_cib_gives_the_same_result(old: bytes, new: bytes) -> None:
     text = started(0).replace(old, new, 1)
     before = parse_cib(text)
     assert parse_cib(text, before=before) == before

@@ -123,7 +123,7 @@ def test_a_rule_that_cannot_be_evaluated_leaves_a_value_unknown(
     assert only(cib(vm("vm1"), rsc_defaults=guarded(rule))).allow_migrate is allowed
 
 
-def test_what_a_rule_decides_is_known_where_it_makes_no_difference() -> None:
+def test_value_is_known_if_an_undecided_rule_cannot_change_it() -> None:
     unknown = guarded(HOURS.format("7"))
     said = nvpairs("meta_attributes", "low", TRUE, 'score="-5"')
     assert only(cib(vm("vm1"), rsc_defaults=unknown + said)).allow_migrate is True
@@ -153,7 +153,7 @@ TWICE = (
         ("3.0.0", "5", 200.0),
     ],
 )
-def test_which_of_an_operations_own_sets_wins_is_the_releases_matter(
+def test_precedence_of_operation_sets_depends_on_the_release(
     version: str, score: str, timeout_s: float
 ) -> None:
     found = of_release(version, vm("vm1", operations=TWICE.format(score)))
@@ -169,9 +169,7 @@ def test_whether_a_rule_has_to_name_the_provider_is_the_releases_matter(
 
 
 @pytest.mark.parametrize(("version", "allowed"), [("2.1.5", True), ("3.0.0", False)])
-def test_what_a_vm_with_a_template_refers_to_is_the_releases_matter(
-    version: str, allowed: bool
-) -> None:
+def test_references_of_a_templated_vm_depend_on_the_release(version: str, allowed: bool) -> None:
     template = '<template id="t" class="ocf" provider="heartbeat" type="VirtualDomain"/>'
     lent = '<primitive id="vm1" template="t"><meta_attributes id-ref="low"/></primitive>'
     shared = '<primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2">'

@@ -212,7 +212,7 @@ def test_more_than_any_cluster_says_is_refused(monkeypatch: pytest.MonkeyPatch) 
             parser(data)
 
 
-def test_what_is_nested_beyond_reason_is_refused() -> None:
+def test_deeply_nested_xml_is_refused() -> None:
     depth = 100_000
     with pytest.raises(BadAnswer):
         parse_status(b"<crm_mon>" + b"<nodes>" * depth + b"</nodes>" * depth + b"</crm_mon>")

@@ -83,7 +83,7 @@ async def test_a_node_on_which_pacemaker_does_not_run(
     assert "Pacemaker is not running there" in told and "start it" in told
 
 
-async def test_what_a_tool_says_on_stdout_is_told_too(tools_of: Tools) -> None:
+async def test_error_includes_the_tools_stdout(tools_of: Tools) -> None:
     tools_of(crm_mon="echo; echo 'the schema is from the future'; exit 78")
     assert "crm_mon exited with 78: the schema is from the future" in await refused(BadAnswer)
 
@@ -132,7 +132,7 @@ PACKING = 'echo >>"${0%/*}/packed"; PATH=${PATH#*:} exec xz "$@"'
 
 
 @pytest.mark.parametrize(("cluster", "packed"), [(LARGE, [True, True]), (CIB, [True, False])])
-async def test_what_is_large_or_not_known_yet_is_packed_on_its_way(
+async def test_cib_of_large_or_unknown_size_is_compressed(
     tools_of: Tools, tmp_path: Path, cluster: str, packed: list[bool]
 ) -> None:
     tools_of(cibadmin=f"cat <<'E'\n{cluster}\nE", xz=PACKING)
@@ -147,7 +147,7 @@ async def test_what_is_large_or_not_known_yet_is_packed_on_its_way(
     assert seen == packed
 
 
-async def test_where_nothing_can_pack_it_comes_as_it_is(
+async def test_cib_is_read_uncompressed_without_xz(
     tools_of: Tools, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tools_of(cibadmin=f"cat <<'E'\n{LARGE}\nE")
@@ -161,15 +161,13 @@ async def test_where_nothing_can_pack_it_comes_as_it_is(
 @pytest.mark.parametrize(
     "xz", ["exit 1", "printf '\\3757zXZ\\0'; cat", "PATH=${PATH#*:} xz | head -c 900"]
 )
-async def test_where_what_packs_it_is_broken_it_is_asked_once_more(
-    tools_of: Tools, xz: str
-) -> None:
+async def test_read_is_retried_if_xz_is_broken(tools_of: Tools, xz: str) -> None:
     tools_of(cibadmin=f"cat <<'E'\n{LARGE}\nE", xz=xz)
     heard = await reading()
     assert heard.proven and heard.cib_text.decode().strip() == LARGE
 
 
-async def test_nothing_is_packed_that_crosses_no_line(tools_of: Tools, tmp_path: Path) -> None:
+async def test_local_read_is_not_compressed(tools_of: Tools, tmp_path: Path) -> None:
     tools_of(cibadmin=f"cat <<'E'\n{LARGE}\nE", xz=PACKING)
     assert (await reading(kind=LocalHost)).proven
     assert not (tmp_path / "packed").exists()

@@ -84,7 +84,7 @@ def test_however_it_is_written(text: bytes, old: bytes, new: bytes) -> None:
 
 
 @given(st.sampled_from(CIBS), st.integers(0, 1 << 64))
-def test_what_is_damaged_tells_what_the_whole_does(text: bytes, seed: int) -> None:
+def test_damaged_cib_gives_the_same_history_as_a_full_parse(text: bytes, seed: int) -> None:
     damaged = mutated(text, Random(seed))
     try:
         whole = in_the_whole(damaged)
@@ -93,7 +93,7 @@ def test_what_is_damaged_tells_what_the_whole_does(text: bytes, seed: int) -> No
     assert cut_out(damaged) == cut_out(damaged, told(text)) == whole
 
 
-def test_what_stands_there_as_before_is_the_same_object() -> None:
+def test_unchanged_history_reuses_the_parsed_object() -> None:
     before = told(sample("cib-before"))
     during = told(sample("cib-during"), before)
     old, new = (

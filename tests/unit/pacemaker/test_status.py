@@ -121,7 +121,7 @@ def test_newer_names_are_understood() -> None:
     assert resource(status, "vm1").maintenance is True
 
 
-def test_what_is_left_out_is_unknown() -> None:
+def test_missing_status_fields_are_unknown() -> None:
     status = parse_status(small(nodes='<node name="a"/>', api="2.1"))
     assert status.nodes[0].state is NodeState.OFFLINE
     unknown = (status.dc, status.quorum, status.maintenance, status.fencing_enabled)
