@@ -9,6 +9,7 @@ OTHER_WORDS = {
     "standby": "evacuate",
     "uncordon": "unstandby",
     "undrain": "unstandby",
+    "rebalance": "balance",
     "failover": "migrate",
     "move": "migrate",
     "boot": "start",

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 
 from backends.aio.limits import stretch
+from backends.aio.threads import run_in_thread
 from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.moves.placement import NO_PAGES, Demand, group_vms, place
 from backends.analysis.preconditions import ending_standby, standby_unended
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
+from backends.history.protocol import HasHistory
 from backends.journal.intents import UnstandbyIntent
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.overview import Fate, Row
 from backends.model.plan import Action, Command, Verdict
 from backends.model.text import some_of
 from backends.operations.core.completion import advise, complete, with_report
@@ -31,10 +36,12 @@ from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     Stage,
     require_node,
+    require_vm,
     settled,
 )
 from backends.operations.evacuation.run import last_evacuees
 from backends.operations.move.proposal import MoveProposal, propose_moves
+from backends.operations.move.targets import preview_targets, reject_moves, why_harmful
 
 NOTICED_WITHIN_S = 30.0
 
@@ -163,36 +170,67 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
 
 def vms_away(context: Context, node: str, also: Iterable[str] = ()) -> tuple[str, ...]:
     """The VMs that were on the node before it was evacuated, and run elsewhere. `also`: others
-    that were seen there."""
+    that were there, as before a failover."""
     cluster = context.backend.cluster
     evacuated = (each.vm for each in last_evacuees(context.journal, cluster, node))
     vms = filter(None, map(cluster.vm, dict.fromkeys((*evacuated, *also))))
     return tuple(vm.id for vm in vms if vm.node not in (None, node))
 
 
+async def find_displaced(backend: Backend, node: str) -> tuple[str, ...]:
+    """Return the VMs that the node's failure or standby has driven away, by Pacemaker's records."""
+    # Imported here, so that the board appears before the history is loaded.
+    from backends.history.displaced import read_displaced
+
+    return await read_displaced(backend.record, node) if isinstance(backend, HasHistory) else ()
+
+
 async def find_returns(context: Context, node: str, also: Iterable[str] = ()) -> dict[str, Verdict]:
-    """Those of `vms_away` that can migrate back live, once the standby has ended."""
-    previews = await context.backend.preview_separately(vms_away(context, node, also), [node])
-    return {
-        vm: verdict
-        for vm, verdicts in previews.items()
-        if (verdict := verdicts[node]).kind.is_live
-        if not verdict.reboots and advise(context, verdict).kind is verdict.kind
+    """Return the verdicts of those of `vms_away` that can migrate back live, and fit together."""
+    return (await _plan_returns(context, node, also))[0]
+
+
+async def _plan_returns(
+    context: Context, node: str, also: Iterable[str]
+) -> tuple[dict[str, Verdict], dict[str, str]]:
+    """Return the verdicts of the VMs that go back, and why each of the others stays."""
+    backend, cluster = context.backend, context.backend.cluster
+    verdicts = await preview_targets(backend, dict.fromkeys(vms_away(context, node, also), node))
+    staying = {
+        vm: "; ".join(advised.reasons) or "it cannot migrate live"
+        for vm, verdict in verdicts.items()
+        if (advised := advise(context, verdict)).kind is not verdict.kind
+        or verdict.reboots
+        or verdict.returns_to
+        or not verdict.kind.is_live
     }
+    edited = {*context.edits.left_out, *context.edits.targets}
+    going = [vm for vm in verdicts if vm not in staying and vm not in edited]
+    groups = group_vms(
+        [a.resource for a in verdicts[vm].actions if a.target == node and cluster.vm(a.resource)]
+        for vm in going
+    )
+    demands = [Demand(tuple(filter(None, map(cluster.vm, each))), (node,)) for each in groups]
+    pages = context.report.huge_pages if context.report else NO_PAGES
+    misfits = (await run_in_thread(place, cluster, demands, pages)).misfits
+    staying |= {vm: f"{node} has no memory left for it" for vm in going if vm in misfits}
+    targets = {vm: node for vm in going if vm not in staying}
+    staying |= await reject_moves(backend, targets, partial(why_harmful, cluster))
+    return {vm: each for vm, each in verdicts.items() if vm not in staying}, staying
 
 
 async def propose_return(context: Context, node: str, also: Sequence[str] = ()) -> MoveProposal:
-    """Raises `Refused` if no VM can return."""
+    """Propose to move the node's former VMs back. Raises `Refused` if none can return."""
     context = await with_report(context)
-    if not (verdicts := await find_returns(context, node, also)):
-        raise Refused(f"no VM can move back to {node} any more")
-    staying = (
-        Remark(f"{vm} was on {node} too, and stays where it is: it cannot migrate back live")
-        for vm in vms_away(context, node, also)
-        if vm not in verdicts
-    )
-    title = f"Move VMs back to {node}"
-    return await propose_moves(context, title, [*verdicts.values()], effects=staying)
+    verdicts, staying = await _plan_returns(context, node, also)
+    if not verdicts:
+        why = next((f". {vm} stays: {why}" for vm, why in staying.items()), "")
+        raise Refused(f"no VM can move back to {node} any more{why}")
+    cluster = context.backend.cluster
+    rows = [
+        Row(vm, Fate.STAYS, require_vm(cluster, vm).node, why=why) for vm, why in staying.items()
+    ]
+    return await propose_moves(context, f"Move VMs back to {node}", [*verdicts.values()], rows=rows)
 
 
 UNSTANDBY = OperationSpec(

@@ -14,11 +14,21 @@ from pathlib import Path
 import click
 
 from backends.clusters.hypervisor.watcher import CALM_EVERY_S
-from bench import audit, compare, doctor, drawing, flood, growth, live, opening, scheduler
+from bench import audit, balance, compare, doctor, drawing, flood, growth, live, opening, scheduler
 from bench.result_row import Row, printed, write
 from tui.cli.startup import THRESHOLD
 
-PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
+PARTS = (
+    "drawing",
+    "flood",
+    "growth",
+    "opening",
+    "doctor",
+    "scheduler",
+    "audit",
+    "balance",
+    *live.PARTS,
+)
 FROM_OUTSIDE = ("drawing", "glass", "standby")
 """These only start the command and read its terminal, so they can measure any commit."""
 SIZES = ("3/20", "8/200", "32/2000")
@@ -73,6 +83,8 @@ def rows(
         yield from scheduler.rows()
     if "audit" in parts:
         yield from audit.rows(rest_s)
+    if "balance" in parts:
+        yield from balance.rows()
     if set(parts) & set(live.PARTS):
         yield from live.rows(parts, rest_s)
 

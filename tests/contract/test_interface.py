@@ -61,6 +61,8 @@ OPTIONS = {
         *("--json", "--yes", "--allow-reboot", "--dry-run"),
         *("--protect", "--standby", "--at-once"),
     ),
+    "balance": ("--json", "--yes", "--dry-run"),
+    "failback": ("--json", "--yes", "--dry-run"),
     "unstandby": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "rolling-reboot": (
         *("--json", "--yes", "--allow-reboot", "--dry-run", "--reboot", "--no-reboot"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from backends.operations.move.balance import propose_balance
+from backends.operations.move.balance import propose_balance, why_no_balance
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
@@ -20,6 +20,7 @@ BALANCE = ActionSpec(
     "Propose a few live moves that spread the load more evenly",
     Scope.CLUSTER,
     key="B",
+    command="balance",
 )
 
 
@@ -43,7 +44,8 @@ class BalanceAction:
             self._queue.require_free()
             proposal = await propose_balance(editor.context)
             if proposal is None:
-                return Confirmation((plain("No live move would balance the nodes better."),))
+                why = why_no_balance(self._runner.backend.cluster)
+                return Confirmation((plain(f"Nothing to do: {why}."),))
             return editor.dialog(proposal, self._queue.enqueue)
 
         self._runner.propose("Balance the nodes", make)

@@ -48,7 +48,7 @@ ACTIONS = (
     Registration(DOWNTIME, lambda g: FinishAction(g.runner, g.queue)),
     Registration(SPEED, lambda g: SpeedAction(g.runner)),
     Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, g.queue,
-                                                        seen=g.session_events.before_standby)),
+                                                        seen=g.session_events.former_vms)),
     Registration(BALANCE, lambda g: BalanceAction(g.runner, g.queue)),
     Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue, g.reboot)),
     Registration(SHUT_DOWN_CLUSTER, lambda g: ShutdownAction(g.runner, g.queue)),

@@ -10,6 +10,7 @@ from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError
 from backends.operations.move.proposal import MoveProposal
 from backends.operations.unstandby import (
+    find_displaced,
     find_returns,
     propose_return,
     propose_unstandby,
@@ -17,6 +18,7 @@ from backends.operations.unstandby import (
     vms_away,
 )
 from tui.action import ActionSpec, Scope
+from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import Confirmation, refused
 from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
@@ -32,7 +34,7 @@ def _move_back_label(cluster: Cluster, chosen: Selection) -> str | None:
 BRING_BACK = ActionSpec(
     "bring_back",
     "End standby",
-    "End the standby of the selected node, and move its VMs back",
+    "End the standby of the selected node, or move its former VMs back",
     Scope.NODE,
     key="b",
     show=True,
@@ -49,7 +51,7 @@ class EndStandbyAction:
         self, runner: ActionRunner, queue: QueueService, seen: Mapping[str, tuple[str, ...]]
     ) -> None:
         self._seen = seen
-        """The VMs that were on each node when its standby began."""
+        """The VMs that were on each node when it failed or went into standby."""
         self._runner = runner
         self._queue = queue
         self._returning: dict[str, tuple[str, ...]] = {}
@@ -65,8 +67,11 @@ class EndStandbyAction:
     def begin(self, chosen: Selection) -> None:
         node = self._runner.node_or_warn(chosen)
         known = self._runner.backend.cluster.node(node) if node is not None else None
-        if known is not None and not known.standby and self._away(known.name):
-            self._runner.propose(f"Move VMs back to {node}", partial(self._make_return, known.name))
+        if known is not None and known.state is NodeState.ONLINE and self._may_be_home(known.name):
+            self._runner.propose(
+                f"Move VMs back to {node}",
+                partial(self._make_return, PlanEditor(self._runner), known.name),
+            )
         elif node is not None:
             self._runner.propose(f"End the standby of {node}", partial(self._make, node))
 
@@ -75,7 +80,7 @@ class EndStandbyAction:
             return reason
         cluster = self._runner.backend.cluster
         node = cluster.node(name)
-        if node is not None and node.state is NodeState.ONLINE and self._away(name):
+        if node is not None and node.state is NodeState.ONLINE and self._may_be_home(name):
             return None
         if node is None or not node.standby:
             state = node.state if node is not None else NodeState.OFFLINE
@@ -86,6 +91,13 @@ class EndStandbyAction:
         except Refused as error:
             return str(error)
         return None
+
+    def _may_be_home(self, node: str) -> bool:
+        return bool(self._away(node)) or self._was_fenced(node)
+
+    def _was_fenced(self, node: str) -> bool:
+        """Return whether Pacemaker's records may hold a failover that the board has not seen."""
+        return any(each.node == node for each in self._runner.backend.cluster.fencing)
 
     def _away(self, node: str) -> tuple[str, ...]:
         return vms_away(self._runner.context, node, self._seen.get(node, ()))
@@ -109,14 +121,17 @@ class EndStandbyAction:
             text = f"{names(vms)} can move back to {node}: press b."
             self._runner.ui.notify(text, timeout_s=20)
 
-    async def _make_return(self, node: str, _variant: int) -> Confirmation:
+    async def _make_return(self, editor: PlanEditor, node: str, _variant: int) -> Confirmation:
+        vms = self._away(node)
+        if self._was_fenced(node) and not self._seen.get(node):
+            vms += await find_displaced(self._runner.backend, node)
         try:
-            proposal = await propose_return(self._runner.context, node, self._away(node))
+            proposal = await propose_return(editor.context, node, vms)
         except Refused:
             self._returning.pop(node, None)
             raise
-        return proposal_dialog(proposal, self._move_back)
+        return editor.dialog(proposal, partial(self._move_back, node))
 
-    def _move_back(self, proposal: MoveProposal) -> None:
-        self._returning.pop(proposal.verdicts[0].node, None)
+    def _move_back(self, node: str, proposal: MoveProposal) -> None:
+        self._returning.pop(node, None)
         self._queue.enqueue(proposal)

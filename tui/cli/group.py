@@ -27,8 +27,15 @@ SECTIONS = {
         *("move", "migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
         *("clear", "cleanup", "refresh", "manage", "unmanage", "fix", "adopt", "release"),
     ),
-    "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
+    "Commands that change a node": (
+        "evacuate",
+        "unstandby",
+        "failback",
+        "fence-test",
+        "confirm-fencing",
+    ),
     "Commands that change the cluster": (
+        "balance",
         "rolling-reboot",
         "shutdown-cluster",
         "start-cluster",

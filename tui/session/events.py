@@ -11,7 +11,7 @@ from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm
 from backends.analysis.health.restarts import RestartWatch, as_recorded
 from backends.journal.authorship import with_author
 from backends.journal.store import Journal, constraint_times
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster, Node
 from backends.model.errors import VmferryError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -70,8 +70,8 @@ class SessionEvents:
         self.newest: Cluster | None = None
         self.constraints_since: dict[str, float] = {}
         """When leftover constraints were set, by their ids, as far as it was seen."""
-        self.before_standby: dict[str, tuple[str, ...]] = {}
-        """The VMs that were seen on each node when its last standby began, whoever began it."""
+        self.former_vms: dict[str, tuple[str, ...]] = {}
+        """The VMs that were seen on each node when it last failed or went into standby."""
         self.recorded: tuple[Event, ...] = ()
         """What happened before vmferry was started, as the cluster recorded it."""
         self.unread: tuple[Incident, ...] = ()
@@ -112,9 +112,10 @@ class SessionEvents:
             self.note(self._not_reported_by_actions((*changes(before, cluster), *restarts)))
             self._date_constraints(before, cluster)
             for node in cluster.nodes:
-                if node.standby and (was := before.node(node.name)) and not was.standby:
+                was = before.node(node.name)
+                if was and _is_in_service(was) and not _is_in_service(node):
                     there = tuple(vm.id for vm in before.vms if vm.node == node.name)
-                    self.before_standby[node.name] = there
+                    self.former_vms[node.name] = there
 
     def note(self, events: Iterable[Event]) -> None:
         """Add events; bad ones are unread until they are looked at."""
@@ -258,3 +259,7 @@ class SessionEvents:
         self.constraints_since = {
             name: at for name, at in {**self.constraints_since, **dated}.items() if name in now
         }
+
+
+def _is_in_service(node: Node) -> bool:
+    return not node.standby and node.state not in LOST

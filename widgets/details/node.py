@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from textual.content import Content
 
 from backends.analysis.health.problems import Assessment, ProblemKind
-from backends.analysis.moves.memory import without_room
+from backends.analysis.moves.placement import find_stranded
 from backends.model.cluster import Cluster, HypervisorState, Node
 from backends.model.findings import Code, Report
 from backends.model.text import bytes_text, moment_text, percent_text
@@ -68,7 +68,7 @@ def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
     """Whether its VMs would find memory on the other nodes."""
     if not node.can_host or not any(vm.node == node.name for vm in cluster.vms):
         return
-    unplaced = without_room(cluster, node)
+    unplaced = find_stranded(cluster, node)
     if unplaced is None:
         yield field("if it fails", "not known whether its VMs fit elsewhere")
     elif unplaced:

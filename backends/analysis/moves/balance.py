@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.queue import Move
+from backends.analysis.moves.placement import NO_PAGES, Capacity
 from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
 from backends.model.cluster import VM, Cluster, Node, VMState
+from backends.model.huge_pages import PageBudget
 from backends.model.plan import Verdict, VerdictKind
-from backends.model.replace import replace
 
-MOST_PROPOSALS = 5
-LEAST_GAIN = 0.002
-"""The smallest reduction of `_imbalance` that is worth a migration."""
+EVEN_ENOUGH = 0.1
+"""Nothing is proposed while the nodes' shares of used memory differ by no more than this."""
+_LEAST_GAIN = 0.005
+"""A move has to reduce the strain by this much for each share of a node's memory that it copies."""
+_NEARLY_BEST = 0.9
+"""Of the moves with this share of the best gain, the cheapest is made."""
+_HOT, _COOL = 0.8, 0.6
+"""Shares of CPU time. It fluctuates, so it counts only if one node is hot and another cool."""
 FULL = 0.9
 """No proposal fills more than this share of a node's memory."""
 
@@ -58,81 +63,126 @@ def _work(vm: VM) -> float | None:
     return vm.cpu_percent / 100 * vm.vcpus
 
 
-class _Load(Struct, frozen=True):
-    """Memory and cores in use on a node, and how much of both it has."""
+class _Load(Struct):
+    """The shares of a node's memory and CPU time that are in use."""
 
-    node: str
+    node: Node
     memory: float
-    memory_bytes: int
-    cores: float
-    cpus: int
+    cpu: float
 
-    @property
-    def shares(self) -> tuple[float, float]:
-        return self.memory / self.memory_bytes, self.cores / self.cpus
+    def shares_of(self, vm: VM) -> tuple[float, float]:
+        memory = (ordinary_memory_bytes(vm) or 0) / (self.node.memory_bytes or 1)
+        return memory, (_work(vm) or 0) / self.node.cpus if self.node.cpus else 0
 
-    def plus(self, vm: VM, sign: int) -> _Load:
-        memory = self.memory + sign * (ordinary_memory_bytes(vm) or 0)
-        return replace(self, memory=memory, cores=self.cores + sign * (_work(vm) or 0.0))
+    def add(self, shares: tuple[float, float], sign: int) -> None:
+        self.memory += sign * shares[0]
+        self.cpu += sign * shares[1]
 
-
-def _imbalance(loads: Mapping[str, _Load]) -> float:
-    """The variance of the nodes' shares of memory and of CPU: 0 if all are used alike."""
-    if not loads:
-        return 0.0
-    total = 0.0
-    for shares in zip(*(load.shares for load in loads.values()), strict=True):
-        mean = sum(shares) / len(shares)
-        total += sum((share - mean) ** 2 for share in shares) / len(shares)
-    return total
+    def strain_of(self, shares: tuple[float, float], sign: int, mean: float) -> float:
+        """Return how the node's strain changes if a VM arrives (1) or leaves (-1). The strain is
+        the squared distance from the mean memory use, plus that of the CPU time above `_HOT`."""
+        memory, excess = sign * shares[0], self.cpu - _HOT
+        heat = max(0, excess + sign * shares[1]) ** 2 - max(0, excess) ** 2
+        return memory * (memory + 2 * (self.memory - mean)) + heat
 
 
-def _loads(cluster: Cluster) -> dict[str, _Load]:
+def _read_loads(cluster: Cluster) -> dict[str, _Load]:
     return {
-        node.name: _Load(
-            node.name,
-            node.memory_used_bytes,
-            node.memory_bytes,
-            node.cpu_percent / 100 * node.cpus,
-            node.cpus,
-        )
+        node.name: _Load(node, used / node.memory_bytes, (node.cpu_percent or 0) / 100)
         for node in sorted(cluster.nodes, key=lambda node: node.name)
-        if node.can_host
-        if node.memory_bytes and node.memory_used_bytes is not None
-        if node.cpus and node.cpu_percent is not None
+        if node.can_host and node.memory_bytes and (used := node.memory_used_bytes) is not None
     }
 
 
-def proposals(cluster: Cluster, most: int = MOST_PROPOSALS) -> tuple[Move, ...]:
-    """A few live moves, the best first. Each evens out the nodes, given those before it.
+def is_even(cluster: Cluster) -> bool:
+    """Return whether the nodes whose load is known are used evenly enough."""
+    loads = _read_loads(cluster).values()
+    memory = [each.memory for each in loads] or [0]
+    cpu = [each.cpu for each in loads if each.node.cpu_percent is not None] or [0]
+    return max(memory) - min(memory) <= EVEN_ENOUGH and not (max(cpu) > _HOT and min(cpu) < _COOL)
 
-    Only the scheduler knows whether a move would be live, so ask it before a proposal is shown as
-    such. No VM is moved more than once.
+
+def list_candidates(cluster: Cluster) -> dict[str, list[str]]:
+    """Return the VMs that a balance may move, each with the nodes that nothing keeps it from."""
+    nodes = _read_loads(cluster).keys()
+    return {
+        vm.id: sorted(nodes - {vm.node, *(each.node for each in vm.obstacles)})
+        for vm in cluster.vms
+        if vm.node in nodes and _movable(cluster, vm)
+    }
+
+
+def balance(
+    cluster: Cluster, candidates: Mapping[str, Sequence[str]], pages: PageBudget = NO_PAGES
+) -> dict[str, str]:
+    """Return the targets of the moves that even out the nodes, the most useful first.
+
+    It goes on until no move is worth its cost, so that a second run has nothing to add.
     """
-    loads = _loads(cluster)
-    vms = {vm.id: vm for vm in cluster.vms if _movable(cluster, vm)}
-    moves: list[Move] = []
-    while len(moves) < most:
-        now = _imbalance(loads)
-        gains = [(now - _imbalance(after), move) for move, after in _options(loads, vms)]
-        gain, move = max(
-            gains, key=lambda each: (each[0], each[1].vm, each[1].node), default=(0.0, None)
-        )
-        if move is None or gain < LEAST_GAIN:
-            break
-        moves.append(move)
-        loads = _moved(loads, vms.pop(move.vm), move.node)
-    return tuple(moves)
+    if is_even(cluster):
+        return {}
+    descent = _Descent(cluster, candidates, pages)
+    while step := descent.choose_step():
+        descent.move(*step)
+    return descent.targets
 
 
-def cpu_percents_after(cluster: Cluster, moves: Iterable[Move]) -> dict[str, float]:
-    """The CPU load that each node would have after these moves, as far as it is known."""
-    loads = _loads(cluster)
-    for move in moves:
-        vm = cluster.vm(move.vm)
-        if vm is not None and vm.node in loads and move.node in loads:
-            loads = _moved(loads, vm, move.node)
-    return {name: 100 * load.shares[1] for name, load in loads.items()}
+class _Descent:
+    """Moves VMs on paper. One that is moved twice migrates only to its last target."""
+
+    def __init__(
+        self, cluster: Cluster, candidates: Mapping[str, Sequence[str]], pages: PageBudget
+    ) -> None:
+        self.targets: dict[str, str] = {}
+        self._capacity = Capacity(cluster, pages)
+        self._loads = loads = _read_loads(cluster)
+        nodes = [each.node for each in loads.values()]
+        used = sum(node.memory_used_bytes or 0 for node in nodes)
+        self._mean = used / sum(node.memory_bytes or 0 for node in nodes)
+        self._vms = sorted(filter(None, map(cluster.vm, candidates)), key=_estimate_cost)
+        self._shares = {
+            vm.id: {name: loads[name].shares_of(vm) for name in (*vm.nodes, *candidates[vm.id])}
+            for vm in self._vms
+        }
+
+    def choose_step(self) -> tuple[VM, str] | None:
+        steps = [*self._list_steps()]
+        enough = _NEARLY_BEST * max((gain for gain, _, _ in steps), default=0)
+        good = [(vm, node) for gain, vm, node in steps if gain >= enough]
+        return min(good, key=lambda step: step[0].id not in self.targets, default=None)
+
+    def _list_steps(self) -> Iterator[tuple[float, VM, str]]:
+        """Yield the best move of each VM with its gain, the cheapest VM first."""
+        by_use = sorted(self._loads.items(), key=lambda each: each[1].memory)
+        for vm in self._vms:
+            shares, source = self._shares[vm.id], self.targets.get(vm.id, vm.nodes[0])
+            relief = -self._loads[source].strain_of(shares[source], -1, self._mean)
+            best, target = _LEAST_GAIN * (shares[source][0] or 1), None
+            for name, load in by_use:
+                if load.memory >= self._mean and relief <= best:
+                    break
+                if name == source or name not in shares or load.memory + shares[name][0] > FULL:
+                    continue
+                gain = relief - load.strain_of(shares[name], 1, self._mean)
+                if gain > best and (name == vm.node or self._capacity.fits([vm], name)):
+                    best, target = gain, name
+            if target is not None:
+                yield best, vm, target
+
+    def move(self, vm: VM, target: str) -> None:
+        source = self.targets.pop(vm.id, vm.nodes[0])
+        self._loads[source].add(self._shares[vm.id][source], -1)
+        self._loads[target].add(self._shares[vm.id][target], 1)
+        if source != vm.node:
+            self._capacity.release([vm], source)
+        if target != vm.node:
+            self._capacity.take([vm], target)
+            self.targets[vm.id] = target
+
+
+def _estimate_cost(vm: VM) -> tuple[float, str]:
+    """Rank a VM by what its migration copies. A busy guest dirties pages, which are sent again."""
+    return (vm.memory_bytes or 0) * (1 + (vm.cpu_percent or 0) / 50), vm.id
 
 
 def _movable(cluster: Cluster, vm: VM) -> bool:
@@ -150,25 +200,4 @@ def _movable(cluster: Cluster, vm: VM) -> bool:
         and not vm.constraints
         and cluster.migration(vm.id) is None
         and vm.memory_bytes is not None
-        and _work(vm) is not None
     )
-
-
-def _options(
-    loads: Mapping[str, _Load], vms: Mapping[str, VM]
-) -> Iterator[tuple[Move, dict[str, _Load]]]:
-    for vm in vms.values():
-        if vm.node not in loads:
-            continue
-        for name in loads:
-            after = _moved(loads, vm, name) if name != vm.node else None
-            if after is not None and max(after[name].shares[0], 0) <= FULL:
-                yield Move(vm.id, name), after
-
-
-def _moved(loads: Mapping[str, _Load], vm: VM, target: str) -> dict[str, _Load]:
-    source = vm.node or ""
-    after = dict(loads)
-    after[source] = after[source].plus(vm, -1)
-    after[target] = after[target].plus(vm, 1)
-    return after

@@ -179,7 +179,7 @@ def _list_paces(
     """The candidates for each end of the range. A result does not tell how much of it was setup,
     so it counts with the least and with the most."""
     fastest = min(link or _UNKNOWN_LINK[1], _ONE_STREAM[1])
-    slowest = min(link / 2, _ONE_STREAM[0]) if link else _UNKNOWN_LINK[0]
+    slowest = _slowest_bytes_per_s(link)
     if not timed:
         return [_Pace(_SETUP_S[0], fastest)], [_Pace(_SETUP_S[1], slowest / sharing)]
     fast, slow = [], []
@@ -192,6 +192,19 @@ def _list_paces(
             fast.append(_Pace(setup_s, rate))
             slow.append(_Pace(setup_s, min(rate, shared / sharing)))
     return fast, slow
+
+
+def _slowest_bytes_per_s(link: int | None) -> float:
+    return min(link / 2, _ONE_STREAM[0]) if link else _UNKNOWN_LINK[0]
+
+
+def converges_easily(estimate: Estimate) -> bool:
+    """Return whether a migration should finish unthrottled, even beside another one.
+
+    Fast earlier migrations do not count in its favour, so the answer is the same after them.
+    """
+    bearable = 0.4 * _slowest_bytes_per_s(estimate.link_bytes_per_s)
+    return not estimate.may_stall and (estimate.dirty_rate_bytes_per_s or 0) <= bearable
 
 
 def speed_limit_bytes_per_s(vm: VM) -> int | None:

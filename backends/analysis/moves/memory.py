@@ -1,4 +1,4 @@
-"""Targets and an order of moves with which every VM fits into its node's memory. Pure.
+"""An order of moves with which every VM fits into its node's memory. Pure.
 
 A VM takes memory on both nodes while it migrates. So one VM may have to leave a node before another
 can come, and two VMs that change places may need a third node.
@@ -16,7 +16,7 @@ from types import MappingProxyType
 from msgspec import Struct
 
 from backends.analysis.moves.verdict import free_memory_bytes
-from backends.model.cluster import VM, Cluster, Node
+from backends.model.cluster import VM, Cluster
 
 _EFFORT = 1_000_000
 """The search gives up when it has tried this many placements, divided by the number of VMs."""
@@ -138,45 +138,3 @@ def _waves(vms: Sequence[VM], now: _Placement, moves: Sequence[tuple[int, str]])
         now = now.after(index, vm, node)
     if wave:
         yield wave
-
-
-def targets_that_fit(
-    cluster: Cluster, choices: Mapping[str, Sequence[str]]
-) -> dict[str, str] | None:
-    """One of its nodes for each VM; `None` if none were found. Each VM gets the first node with
-    room for it. If that leaves one over, each gets the fullest such node instead."""
-    return _place(cluster, choices, tightly=False) or _place(cluster, choices, tightly=True)
-
-
-def _place(
-    cluster: Cluster, choices: Mapping[str, Sequence[str]], *, tightly: bool
-) -> dict[str, str] | None:
-    """VMs without a choice are placed first, then the largest."""
-    free, found = free_memory(cluster), {}
-    vms = [vm for vm in map(cluster.vm, choices) if vm is not None]
-    for vm in sorted(vms, key=lambda vm: (len(choices[vm.id]) > 1, -(vm.memory_bytes or 0))):
-        size = vm.memory_bytes or 0
-        left = {node: free.get(pool(vm, node), math.inf) - size for node in choices[vm.id]}
-        roomy = [node for node in left if left[node] >= 0]
-        if not roomy:
-            return None
-        node = found[vm.id] = min(roomy, key=left.__getitem__) if tightly else roomy[0]
-        free[pool(vm, node)] = left[node]
-    return found
-
-
-def without_room(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
-    """The VMs of this node for which no other node would have the memory, if each goes where most
-    is left, the largest first; `None` if a size is not known."""
-    others = [other.name for other in cluster.nodes if other is not node and other.can_host]
-    left, unplaced = free_memory(cluster), []
-    vms = (vm for vm in cluster.vms if vm.node == node.name)
-    for vm in sorted(vms, key=lambda vm: -(vm.memory_bytes or 0)):
-        roomiest = max((pool(vm, other) for other in others), key=left.__getitem__, default=None)
-        if vm.memory_bytes is None or (roomiest and left[roomiest] == math.inf):
-            return None
-        if roomiest is None or left[roomiest] < vm.memory_bytes:
-            unplaced.append(vm.id)
-        else:
-            left[roomiest] -= vm.memory_bytes
-    return tuple(unplaced)

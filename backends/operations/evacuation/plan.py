@@ -7,9 +7,6 @@ from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 
 from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
-from backends.analysis.moves.balance import best_target
-from backends.analysis.moves.memory import targets_that_fit
-from backends.analysis.moves.verdict import refusal
 from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
 from backends.analysis.stops import stopped_guests, stops_guest
@@ -17,7 +14,6 @@ from backends.backend import Backend
 from backends.doctor.advice import (
     adjust_verdict,
     age_in_words,
-    failures,
     in_words,
     why_data_is_lost,
 )
@@ -26,6 +22,7 @@ from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
 from backends.model.findings import Report
+from backends.model.overview import NO_EDITS, PlanEdits
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
@@ -39,8 +36,11 @@ from backends.operations.evacuation.rules import (
     Outcome,
     make_evacuation_plan,
     on_node,
+    with_misfits,
     with_risks,
 )
+from backends.operations.evacuation.targets import TargetChooser
+from backends.operations.move.targets import predict_moves, reject_moves, why_harmful
 
 _NOT_NOW = {
     NodeState.STANDBY: "it is already in standby",
@@ -58,6 +58,7 @@ async def plan_evacuation(
     *,
     protect: bool = False,
     wished: Mapping[str, str] = MappingProxyType({}),
+    edits: PlanEdits = NO_EDITS,
 ) -> EvacuationPlan:
     """Plan the evacuation of a node, both by standby and VM by VM. Sends nothing.
 
@@ -75,12 +76,9 @@ async def plan_evacuation(
         cluster = with_on_fail_block(cluster, [vm.id for vm in on_node(cluster, node)])
     standby = await predict_side_effects(backend, [commands.standby(node, on=True)])
     report = report or doctor.Report(())
-    targets = await _live_targets(backend, cluster, node, standby, report, wished)
-    plan = make_evacuation_plan(cluster, node, standby, targets)
-    if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
-        targets = await _with_room(backend, cluster, plan, report) or targets
-    targets = await _with_huge_pages(backend, cluster, targets, report)
-    moves = await _predict_moves(backend, targets)
+    chosen = await TargetChooser(backend, cluster, node, standby, report, edits).choose(wished)
+    targets = chosen.live
+    moves = await predict_moves(backend, targets)
     arriving = {each.resource for each in moves if each.target == node != each.source}
     if newcomers := {*filter(cluster.vm, arriving)} - {each.resource for each in standby}:
         standby += await _predict_stops(backend, node, targets, newcomers)
@@ -88,11 +86,13 @@ async def plan_evacuation(
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
-    return adjust_evacuation(cluster, plan, report, time.time())
-
-
-async def _predict_moves(backend: Backend, targets: Mapping[str, str]) -> tuple[Action, ...]:
-    return await predict_side_effects(backend, [commands.moves(targets)]) if targets else ()
+    plan = with_misfits(adjust_evacuation(cluster, plan, report, time.time()), chosen.misfits)
+    left_out = {
+        vm.id: "you left it out" for vm in on_node(cluster, node) if vm.id in edits.left_out
+    }
+    if staying := {**chosen.refused, **left_out}:
+        return with_risks(cluster, await _leave_behind(backend, plan, staying))
+    return plan
 
 
 async def _predict_stops(
@@ -108,23 +108,43 @@ async def _predict_stops(
 
 
 async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> EvacuationPlan:
-    """The plan in which a VM stays if its live migration would stop another guest."""
-    if not stopped_guests(backend.cluster, plan.by_moves):
+    """Return the plan in which a VM stays if it does not fit, or if its move would stop a guest."""
+    if not (plan.misfits or stopped_guests(backend.cluster, plan.by_moves)):
         return plan
-    vms = {each.vm: each for each in plan.vms}
-    targets: dict[str, str] = {}
-    actions: tuple[Action, ...] = ()
-    for move in plan.moves:
-        predicted = await _predict_moves(backend, {**targets, move.vm: move.node})
-        stopped = stopped_guests(backend.cluster, predicted)
-        if not stopped and any(action.resource == move.vm for action in predicted):
-            targets[move.vm], actions = move.node, predicted
-            continue
-        why = f"its move would stop {all_of(stopped)}" if stopped else "it cannot move alone"
-        vms[move.vm] = replace(
-            vms[move.vm], target=None, by_standby=Outcome.STAY, standby_target=None, why=why
+    live = plan.having(EvacuationWay.VM_BY_VM, Outcome.LIVE)
+    staying = {vm: "there is not enough free memory for it" for vm in plan.misfits if vm in live}
+    return await _leave_behind(backend, plan, staying)
+
+
+async def _leave_behind(
+    backend: Backend, plan: EvacuationPlan, staying: Mapping[str, str]
+) -> EvacuationPlan:
+    """Keep these VMs on the node, each for its reason. A VM also stays if its move would take one
+    of them along, or stop a guest."""
+
+    def why_not(actions: Sequence[Action]) -> str | None:
+        if why := why_harmful(backend.cluster, actions):
+            return why
+        along = sorted(staying.keys() & {each.resource for each in actions})
+        return f"its move would take {all_of(along)} along" if along else None
+
+    targets = {move.vm: move.node for move in plan.moves if move.vm not in staying}
+    reasons = {**staying, **await reject_moves(backend, targets, why_not)}
+    vms = tuple(
+        replace(
+            each,
+            target=None,
+            by_standby=Outcome.STAY,
+            standby_target=None,
+            why=reasons[each.vm],
+            is_left_out=each.vm in staying and not each.overfills,
         )
-    return replace(plan, vms=tuple(vms.values()), by_moves=actions)
+        if each.vm in reasons
+        else each
+        for each in plan.vms
+    )
+    moving = {vm: node for vm, node in targets.items() if vm not in reasons}
+    return replace(plan, vms=vms, by_moves=await predict_moves(backend, moving))
 
 
 def objection(cluster: Cluster, name: str) -> str | None:
@@ -153,109 +173,6 @@ def objection(cluster: Cluster, name: str) -> str | None:
         if name in (migration.source, migration.target):
             return f"{migration.vm} is being migrated from or to it: wait until that has ended"
     return None
-
-
-async def _live_targets(
-    backend: Backend,
-    cluster: Cluster,
-    node: str,
-    standby: Sequence[Action],
-    report: doctor.Report,
-    wished: Mapping[str, str],
-) -> dict[str, str]:
-    """The node to which each VM can migrate live: the wished one if possible, or the scheduler's
-    choice, else another. VMs that cannot migrate live are left out."""
-    planned = {**{action.resource: action.target for action in standby}, **wished}
-    able = [vm.id for vm in on_node(cluster, node) if vm.live_migration.possible is not False]
-    places = {vm: place for vm in able if (place := planned.get(vm)) is not None}
-    allowed = {vm: to for vm, to in places.items() if refusal(cluster, (vm,), to) is None}
-    predicted = await backend.simulate([commands.moves(allowed)]) if allowed else ()
-    targets = {
-        action.resource: allowed[action.resource]
-        for action in predicted
-        if action.kind is ActionKind.MIGRATE
-        if action.resource in allowed and action.target == allowed[action.resource]
-        if not failures(report, action)
-    }
-    targets |= await _elsewhere(
-        backend, cluster, [vm for vm in places if vm not in targets], report
-    )
-    return {vm: targets[vm] for vm in able if vm in targets}
-
-
-async def _with_room(
-    backend: Backend, cluster: Cluster, plan: EvacuationPlan, report: doctor.Report
-) -> dict[str, str] | None:
-    """Other targets for the live migrations, with which all VMs fit; `None` if none were found."""
-    choices = {each.vm: [to] for each in plan.vms if (to := each.goes_to(EvacuationWay.VM_BY_VM))}
-    live = [move.vm for move in plan.moves]
-    known = sorted(((free, node) for node, free in plan.free_bytes if free), reverse=True)
-    names = [node for _, node in known]
-    for vm, verdicts in (await backend.preview_separately(live, names)).items():
-        kinds = {n: adjust_verdict(cluster, verdicts[n], report).kind for n in names}
-        choices[vm] += [n for n in names if kinds[n] is VerdictKind.LIVE and n not in choices[vm]]
-    found = targets_that_fit(cluster, choices)
-    if not (found and live):
-        return None
-    targets = {vm: found[vm] for vm in live}
-    predicted = await backend.simulate([commands.moves(targets)])
-    arrive = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
-    return targets if targets.items() <= arrive.items() else None
-
-
-async def _with_huge_pages(
-    backend: Backend, cluster: Cluster, targets: dict[str, str], report: doctor.Report
-) -> dict[str, str]:
-    """Give another target, or none, to the VMs whose huge pages the others would have taken."""
-    placed = report.huge_pages.keep_fitting(targets)
-    if not (short := [vm for vm in targets if vm not in placed]):
-        return targets
-    names = [node.name for node in cluster.nodes]
-    for vm, verdicts in (await backend.preview_separately(short, names)).items():
-        by_then = report.with_arrivals(vm, require_vm(cluster, vm).node, placed)
-        if (best := _choose_target(cluster, verdicts, by_then)) is not None:
-            placed[vm] = best
-    placed = {vm: placed[vm] for vm in targets if vm in placed}
-    if await _have_pages(backend, placed, report):
-        return placed
-    kept: dict[str, str] = {}
-    for vm, node in placed.items():
-        if await _have_pages(backend, {**kept, vm: node}, report):
-            kept[vm] = node
-    return kept
-
-
-async def _have_pages(backend: Backend, targets: Mapping[str, str], report: Report) -> bool:
-    """Return whether these VMs get their huge pages, and so do those that they take along."""
-    actions = await _predict_moves(backend, targets)
-    arrivals = {a.resource: a.target for a in actions if a.target and a.target != a.source}
-    return report.huge_pages.keep_fitting(arrivals) == arrivals
-
-
-async def _elsewhere(
-    backend: Backend, cluster: Cluster, vms: Sequence[str], report: doctor.Report
-) -> dict[str, str]:
-    """The best node to which each of these VMs can migrate live, if there is one."""
-    if not vms:
-        return {}
-    found = {}
-    names = [node.name for node in cluster.nodes]
-    for vm, verdicts in (await backend.preview_separately(vms, names)).items():
-        if (best := _choose_target(cluster, verdicts, report)) is not None:
-            found[vm] = best
-    return found
-
-
-def _choose_target(cluster: Cluster, verdicts: Mapping[str, Verdict], report: Report) -> str | None:
-    """Choose the best node for a live move. A VM cannot return to a node that is in standby."""
-    adjusted = {}
-    for node, verdict in verdicts.items():
-        if verdict.kind is VerdictKind.RETURNS:
-            move, *rest = verdict.actions
-            if [(each.resource, each.target) for each in rest] == [(move.resource, move.source)]:
-                verdict = replace(verdict, kind=VerdictKind.LIVE, actions=(move,))
-        adjusted[node] = adjust_verdict(cluster, verdict, report)
-    return best_target(cluster, adjusted)
 
 
 def adjust_evacuation(

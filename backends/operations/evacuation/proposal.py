@@ -16,7 +16,7 @@ from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
-from backends.model.overview import Editable, Fate, Row
+from backends.model.overview import NO_EDITS, Editable, Fate, Row
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
@@ -63,12 +63,13 @@ async def propose_evacuation(
     backend = context.backend
     if reason := objection(await backend.wait_for_answer(), node):
         raise Refused(reason, where=node)
+    edits = context.edits if way is EvacuationWay.VM_BY_VM else NO_EDITS
     able = [vm for vm in on_node(backend.cluster, node) if vm.live_migration.possible]
     sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
     try:
         context = await with_report(context)
         plan, shutdown = await asyncio.gather(
-            plan_evacuation(backend, node, context.report, protect=protect),
+            plan_evacuation(backend, node, context.report, protect=protect, edits=edits),
             _judge_shutdown(context, node),
         )
         await sampling
@@ -83,7 +84,7 @@ async def propose_evacuation(
     vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
-    if way is EvacuationWay.STANDBY or not plan.interrupted(way):
+    if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
         return await whole
 
     async def others() -> Proposal[EvacuationPlan]:

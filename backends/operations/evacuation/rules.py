@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
@@ -70,6 +70,10 @@ class EvacuatedVM(Struct, frozen=True):
     loses_data: bool = False
     """Whether a standby would send it to a node that has older data."""
     on_huge_pages: bool = False
+    overfills: bool = False
+    """Whether no target has memory left for it, VM by VM."""
+    is_left_out: bool = False
+    """Whether it stays because of the operator's edits."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
@@ -161,8 +165,13 @@ class EvacuationPlan(Struct, frozen=True):
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
-        """The VMs that the standby would cost data. No confirmation covers that."""
-        return tuple(e for e in self.vms if e.loses_data and e.fate(way) is Outcome.STAY)
+        """Return the VMs that have to stay, and that a standby would move all the same."""
+        staying = (each for each in self.vms if each.fate(way) is Outcome.STAY)
+        return tuple(e for e in staying if e.loses_data or e.is_left_out or e.overfills)
+
+    @property
+    def misfits(self) -> tuple[str, ...]:
+        return tuple(each.vm for each in self.vms if each.overfills)
 
     def loads(self, way: EvacuationWay) -> tuple[Load, ...]:
         """The memory that each target would have to provide. VMs of unknown size count as 0."""
@@ -295,6 +304,19 @@ def _what_a_stop_ends_in(cluster: Cluster, node: str) -> Iterator[str]:
         fenced = cluster.fencing_enabled is not False
         end = f"fences {node}, with all its guests" if fenced else "leaves them blocked there"
         yield f"{down}: if Pacemaker cannot shut the guests down either, it {end}"
+
+
+def with_misfits(plan: EvacuationPlan, misfits: Collection[str]) -> EvacuationPlan:
+    """Mark the VMs that overfill their targets, and move them last."""
+    vms = (
+        replace(each, overfills=each.vm in misfits and bool(each.goes_to(EvacuationWay.VM_BY_VM)))
+        for each in plan.vms
+    )
+    return replace(
+        plan,
+        vms=tuple(sorted(vms, key=lambda each: each.overfills)),
+        by_moves=tuple(sorted(plan.by_moves, key=lambda each: each.resource in misfits)),
+    )
 
 
 def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:

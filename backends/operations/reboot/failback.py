@@ -19,6 +19,7 @@ from backends.model import findings as doctor
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Verdict, VerdictKind
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
+from backends.operations.move.targets import preview_targets
 from backends.operations.reboot.readiness import let_pass
 from backends.operations.reboot.rules import away_from
 
@@ -114,11 +115,7 @@ class ReturnOfVMs(Struct, frozen=True):
 
     async def _verdicts(self, targets: Mapping[str, str]) -> list[Verdict]:
         """On each of these moves by itself, in their order."""
-        found: dict[str, dict[str, Verdict]] = {}
-        for node in dict.fromkeys(targets.values()):
-            vms = [vm for vm in targets if targets[vm] == node]
-            found |= await self.backend.preview_separately(vms, [node])
-        return [self._advised(found[vm][node]) for vm, node in targets.items()]
+        return [*map(self._advised, (await preview_targets(self.backend, targets)).values())]
 
     def _advised(self, verdict: Verdict) -> Verdict:
         return adjust_verdict(self.backend.cluster, verdict, self.findings)

@@ -7,13 +7,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.moves.balance import (
-    MOST_PROPOSALS,
-    _imbalance,
-    _loads,
-    best_target,
-    proposals,
-)
+from backends.analysis.moves.balance import balance, best_target, list_candidates
 from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import (
@@ -30,6 +24,7 @@ from backends.model.cluster import (
 )
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
+from support.uneven_clusters import uneven_cluster, unevenness, with_moves
 
 GiB = 1 << 30
 NAMES = ("alpha", "bravo", "charlie", "delta")
@@ -109,19 +104,13 @@ def after(cluster: Cluster, move: Move) -> Cluster:
     """The cluster once the VM has moved, as far as its numbers go."""
     moved = cluster.vm(move.vm)
     assert moved is not None and moved.memory_bytes and moved.vcpus
-    assert moved.cpu_percent is not None
     sizes = {moved.node: -1, move.node: 1}
     changed = []
     for known in cluster.nodes:
         sign = sizes.get(known.name, 0)
         if sign:
-            assert known.memory_used_bytes is not None and known.cpus
-            assert known.cpu_percent is not None
-            work = moved.cpu_percent * moved.vcpus / known.cpus
             known = replace(
-                known,
-                memory_used_bytes=known.memory_used_bytes + sign * moved.memory_bytes,
-                cpu_percent=known.cpu_percent + sign * work,
+                known, memory_used_bytes=known.memory_used_bytes + sign * moved.memory_bytes
             )
         changed.append(known)
     there = replace(moved, node=move.node, nodes=(move.node,))
@@ -129,16 +118,29 @@ def after(cluster: Cluster, move: Move) -> Cluster:
     return replace(cluster, nodes=tuple(changed), vms=vms)
 
 
-@given(states)
-def test_each_proposal_makes_it_more_even_and_they_end(cluster: Cluster) -> None:
-    moves = proposals(cluster)
-    assert len(moves) <= MOST_PROPOSALS
-    assert len({move.vm for move in moves}) == len(moves)
-    before = imbalance(cluster)
-    for move in moves:
-        cluster = after(cluster, move)
-        assert imbalance(cluster) < before
-        before = imbalance(cluster)
+def proposals(cluster: Cluster) -> tuple[Move, ...]:
+    return tuple(Move(*each) for each in balance(cluster, list_candidates(cluster)).items())
+
+
+def test_a_balance_evens_out_memory_and_a_second_one_moves_nothing() -> None:
+    for seed in range(150):
+        cluster = uneven_cluster(2 + seed % 5, 6 + seed % 40, seed)
+        targets = balance(cluster, list_candidates(cluster))
+        balanced = with_moves(cluster, targets)
+        assert not targets or unevenness(balanced) < unevenness(cluster), seed
+        assert proposals(balanced) == (), seed
+
+
+def test_of_two_equally_useful_vms_the_idle_one_moves() -> None:
+    uneven = (node("alpha", 32), node("bravo", 16))
+    vms = (vm("busy", "alpha", 8, 90.0), vm("idle", "alpha", 8, 1.0))
+    assert proposals(Cluster(nodes=uneven, vms=vms)) == (Move("idle", "bravo"),)
+
+
+def test_cpu_load_counts_only_on_a_node_that_is_short_of_it() -> None:
+    for cpu, moves in ((70.0, ()), (99.0, (Move("a", "bravo"),))):
+        nodes = (node("alpha", 32, cpu), node("bravo", 32, 5.0))
+        assert proposals(Cluster(nodes=nodes, vms=(vm("a", "alpha", 2, 90.0),))) == moves
 
 
 @given(states)
@@ -232,11 +234,3 @@ async def test_on_a_cluster_every_proposal_is_live() -> None:
         for move in moves:
             verdict = (await backend.preview([move.vm], [move.node]))[move.node]
             assert not verdict.reboots
-
-
-def imbalance(cluster: Cluster) -> float:
-    """How unevenly the nodes are used: 0 if all use the same share of memory and of CPU.
-
-    This is the variance of both shares, over the nodes that can host VMs and whose usage is known.
-    """
-    return _imbalance(_loads(cluster))

@@ -49,7 +49,7 @@ COMMANDS = [
     ),
     *("migrate", "abort", "evacuate", "unstandby", "rolling-reboot", "fence-test", "clear"),
     *("start", "stop", "restart", "maintenance", "manage", "unmanage", "cleanup", "refresh"),
-    *("fix", "adopt", "release"),
+    *("fix", "adopt", "release", "balance", "failback"),
     *("ban", "prefer", "confirm-fencing", "undo"),
     *("move", "console", "demo", "completion"),
 ]

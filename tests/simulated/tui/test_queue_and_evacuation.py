@@ -243,7 +243,7 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
         await confirm(operator)
         await operator.until_sees("b Move VMs back", step_s=STRIDE_S)
         await operator.press("b")
-        await operator.until_sees(f"legacy-erp was on {home} too, and stays where it is")
+        await operator.until_sees("1 VM stays")
 
 
 def has_arrived(backend: SimulatedBackend) -> bool:

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from backends.analysis.moves.memory import Wave, order_that_fits, targets_that_fit
+from backends.analysis.moves.memory import Wave, order_that_fits
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.replace import replace
 from support.core.clusters import make_cluster, vm
@@ -108,13 +108,3 @@ def test_huge_pages_are_counted_apart_and_unknown_memory_prevents_nothing() -> N
     assert order_that_fits(cluster, {"x": "b"}) == [{"x": "b"}]
     few = tuple(replace(node, free_huge_pages_bytes=4) for node in cluster.nodes)
     assert order_that_fits(replace(cluster, nodes=few), {"x": "b"}) is None
-
-
-@pytest.mark.parametrize(
-    ("room", "targets"), [(10, "bbb"), (7, "bbc"), (6, "cbb"), (5, None)], ids=str
-)
-def test_vms_keep_their_first_target_as_far_as_all_fit(room: int, targets: str | None) -> None:
-    sizes = {"x": 4, "y": 3, "z": 3}
-    cluster = cluster_of({"a": 10, "b": room, "c": 4}, sizes, dict.fromkeys(sizes, "a"))
-    found = targets_that_fit(cluster, dict.fromkeys(sizes, ("b", "c")))
-    assert (found and "".join(found[name] for name in sizes)) == targets

@@ -35,7 +35,8 @@ def unstandby(session: Session, given: ChangeOptions, node: str) -> int:
     """End the standby of NODE, so that it can run VMs again.
 
     Shows which VMs Pacemaker would move back by itself, and asks first. Then it lists the others
-    that were on NODE before it was evacuated, and can migrate back live.
+    that were on NODE before it was evacuated, and can migrate back live. `vmferry failback`
+    moves them all.
 
     Other tools call this uncordon, or the end of maintenance mode.
     """

@@ -1,0 +1,46 @@
+"""`vmferry balance` and `vmferry failback`."""
+
+import json
+
+from support.cli.scene import calm, on
+from support.workflow_helpers import written
+
+
+def after_failover(node):
+    """Return a cluster whose node has failed and is back, and the VMs that it had."""
+    backend = calm()
+    former = on(backend, node)
+    for event in (backend.world.kill, backend.world.boot):
+        event(node)
+        backend.world.advance(120)
+    assert former and not on(backend, node)
+    return backend, former
+
+
+def test_failback_finds_the_vms_of_a_failover_that_vmferry_did_not_see(vmferry):
+    backend, former = after_failover("charlie")
+    ended = vmferry("failback", "charlie", "--yes", on=backend)
+    assert (ended.code, on(backend, "charlie")) == (0, former), ended.err
+    assert vmferry("move", min(former), "bravo", "--yes", on=backend).code == 0
+    assert "nothing to do" in vmferry("failback", "charlie", "--yes", on=backend).err
+
+
+def test_failback_is_refused_while_the_node_is_down(vmferry):
+    backend = calm()
+    backend.world.kill("charlie")
+    backend.world.advance(20)
+    ended = vmferry("failback", "charlie", "--yes", on=backend)
+    assert ended.code != 0 and "charlie is " in ended.err and not written(backend)
+
+
+def test_balance_fills_an_empty_node_and_does_nothing_when_run_again(vmferry):
+    backend, _ = after_failover("charlie")
+    ended = vmferry("balance", "--yes", "--json", on=backend)
+    plan, *_, done = map(json.loads, ended.out.splitlines())
+    assert ended.code == 0 and on(backend, "charlie"), ended.err
+    moved = {each["vm"]: each["node"] for each in done["vms"]}
+    assert moved == {each["resource"]: each["target"] for each in plan["actions"]}
+    assert "db-primary" not in moved
+    sent = written(backend)
+    again = vmferry("balance", "--yes", on=backend)
+    assert (again.code, written(backend)) == (0, sent) and "nothing to do" in again.err

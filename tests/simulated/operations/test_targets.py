@@ -1,0 +1,92 @@
+"""Where evacuation, failback and balance send VMs when memory is short or the operator chooses."""
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.model.overview import PlanEdits
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.move.balance import plan_balance
+from backends.operations.unstandby import find_returns
+from support.cli.scene import calm, on
+from support.virtual_clock import virtually
+from support.workflow_helpers import confirm_and_run
+
+GiB = 1 << 30
+WAY = EvacuationWay.VM_BY_VM
+
+
+async def leave_free(backend, **gib):
+    for name, free in gib.items():
+        used = backend.cluster.node(name).memory_used_bytes
+        backend.world.state.hosts[name].memory_bytes = used + free * GiB
+    await backend.advance(2)
+
+
+def targets_of(plan):
+    return {move.vm: move.node for move in plan.moves}
+
+
+async def test_an_evacuation_with_colocated_vms_fits_into_a_nearly_full_cluster():
+    async with SimulatedBackend(8, 300, 1, speed=0, scenario="calm") as backend:
+        plan = await plan_evacuation(backend, "golf")
+    assert len(plan.moves) == len(plan.vms) and not plan.misfits
+    assert all(load.needed_bytes < load.free_bytes for load in plan.loads(WAY))
+
+
+@virtually
+async def test_vms_that_do_not_fit_stay_and_the_node_stays_in_service(journal):
+    async with calm() as backend:
+        await leave_free(backend, alpha=9, bravo=13)
+        whole = await propose_evacuation(Context(backend, journal), "charlie")
+        part = whole.fallback
+        assert part.plan.moves and all(load.fits for load in part.plan.loads(WAY))
+        await confirm_and_run(part)
+        assert on(backend, "charlie") == {*whole.plan.misfits}
+        assert not backend.cluster.node("charlie").standby
+
+
+@virtually
+async def test_a_vm_that_is_left_out_stays_with_its_colocated_partner(journal):
+    async with calm() as backend:
+        node = backend.cluster.vm("cache").node
+        context = Context(backend, journal, edits=PlanEdits(frozenset({"cache"})))
+        before = on(backend, node)
+        await confirm_and_run(await propose_evacuation(context, node))
+        assert {"api", "cache"} <= on(backend, node) < before
+        assert not backend.cluster.node(node).standby
+
+
+async def test_a_vm_goes_where_the_operator_sends_it_or_stays_with_a_reason():
+    async with calm(0) as backend:
+        places = {vm.id: vm.node for vm in backend.cluster.vms}
+        for target in {"alpha", "bravo", "charlie"} - {places["api"]}:
+            edits = PlanEdits(targets={"api": target})
+            targets = targets_of(await plan_evacuation(backend, places["api"], edits=edits))
+            assert targets["api"] == targets["cache"] == target
+        edits = PlanEdits(targets={"db-replica": places["db-primary"]})
+        plan = await plan_evacuation(backend, places["db-replica"], edits=edits)
+    [staying] = plan.forbidding_standby(WAY)
+    assert staying.vm == "db-replica" and "db-primary" in staying.why
+
+
+async def test_only_vms_that_fit_together_are_moved_back(journal):
+    async with calm(0) as backend:
+        context, former = Context(backend, journal), sorted(on(backend, "charlie"))
+        await leave_free(backend, bravo=16)
+        going = await find_returns(context, "bravo", former)
+        alone = [vm for vm in former if await find_returns(context, "bravo", [vm])]
+        assert 0 < sum(backend.cluster.vm(vm).memory_bytes for vm in going) <= 16 * GiB
+    assert len(going) < len(alone)
+
+
+async def test_balance_moves_no_vm_that_would_have_to_be_throttled(journal):
+    busy = []
+    for _ in range(2):
+        async with calm(0) as backend:
+            for vm in busy:
+                backend.world.guest(vm).dirty_rate_bytes_per_s = 4 * GiB
+            await leave_free(backend, alpha=1)
+            moved = [each.vms[0] for each in await plan_balance(Context(backend, journal))]
+        assert (moved or busy) and not {*moved} & {*busy}
+        busy = moved

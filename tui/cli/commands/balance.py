@@ -1,0 +1,43 @@
+"""`vmferry balance`: even out the load of the nodes."""
+
+from __future__ import annotations
+
+import click
+
+from backends.operations.move.balance import propose_balance, why_no_balance
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.run import QUEUE_DETACHED, Invocation, invoke
+from tui.cli.runner.subject import vms_subject
+from tui.cli.session import Session
+
+
+@click.command(
+    cls=Command,
+    short_help="Even out the memory use of the nodes.",
+    examples={
+        "vmferry balance --dry-run": "Show which VMs would move, and change nothing",
+        "vmferry balance --yes": "Move them without asking",
+    },
+)
+@takes_change_options()
+def balance(session: Session, given: ChangeOptions) -> int:
+    """Even out the memory use of the nodes with live migrations.
+
+    Shows the plan and asks first. It does nothing if the nodes differ by no more than 10 percentage
+    points, unless one is short of CPU time. Busy VMs and those that are tied to others stay.
+    """
+    return invoke(session, given, "balance", _balance)
+
+
+async def _balance(cli: Invocation) -> None:
+    await cli.prepare()
+    proposal = await propose_balance(cli.context)
+    if proposal is None:
+        cli.report_needless(vms_subject(cli.backend, ()), why_no_balance(cli.backend.cluster))
+        return
+    subject = vms_subject(cli.backend, [each.resource for each in proposal.actions])
+    await cli.offer(
+        proposal, actions_document(proposal), subject, left_behind=lambda _: QUEUE_DETACHED
+    )

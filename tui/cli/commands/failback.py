@@ -1,0 +1,59 @@
+"""`vmferry failback`: move the former VMs of a node back to it."""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+
+import click
+
+from backends.analysis.states import node_state_text
+from backends.model.cluster import NodeState
+from backends.model.errors import Refused
+from backends.operations.core.steps import require_node
+from backends.operations.unstandby import find_displaced, propose_return, vms_away
+from tui.cli.completion import names_of
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.run import QUEUE_DETACHED, Invocation, invoke
+from tui.cli.runner.subject import node_subject
+from tui.cli.session import Session
+
+
+@click.command(
+    cls=Command,
+    short_help="Move VMs back after a failover or an evacuation.",
+    examples={
+        "vmferry failback alpha --dry-run": "Show which VMs would return to alpha",
+        "vmferry failback alpha": "Move them back; asks first",
+    },
+)
+@click.argument("node", shell_complete=names_of("nodes"))
+@takes_change_options()
+def failback(session: Session, given: ChangeOptions, node: str) -> int:
+    """Move the VMs back that ran on NODE before it failed or was evacuated.
+
+    Shows the plan and asks first. A VM that cannot migrate live, or does not fit, stays.
+    """
+    return invoke(session, given, "failback", partial(_failback, node))
+
+
+async def _failback(node: str, cli: Invocation) -> None:
+    require_node(cli.backend.cluster, node)
+    await cli.prepare()
+    if (known := require_node(cli.backend.cluster, node)).state is not NodeState.ONLINE:
+        fix = f"run `vmferry unstandby {shlex.quote(node)}` first" if known.standby else None
+        raise Refused(f"{node} is {node_state_text(known.state)}", fix=fix)
+    try:
+        vms = vms_away(cli.context, node, await find_displaced(cli.backend, node))
+    except Refused:
+        if not (vms := vms_away(cli.context, node)):
+            raise
+    subject = node_subject(cli.backend, node, vms)
+    if not vms:
+        cli.report_needless(subject, f"the records show no former VM of {node} on another node")
+        return
+    proposal = await propose_return(cli.context, node, vms)
+    document = {"node": node, **actions_document(proposal)}
+    await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)
