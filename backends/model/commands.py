@@ -55,7 +55,7 @@ def is_patch(command: Command) -> bool:
     return command.meaning.verb is Verb.PATCH
 
 
-def for_good(command: Command) -> Command:
+def permanent(command: Command) -> Command:
     """Mark the command as a permanent edit."""
     return replace(command, edit=Edit())
 
@@ -294,7 +294,7 @@ def hold(resource: str, cause: str, why: str = "") -> Command:
 
 def release(resource: str, before: str | None) -> Command:
     """End a `hold`. If a colleague has written the attribute since, that value stays."""
-    return for_good(restore_maintenance(resource, before))
+    return permanent(restore_maintenance(resource, before))
 
 
 def take_turns(turns: Mapping[str, str]) -> Command:

@@ -16,7 +16,7 @@ from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
-from backends.operations.rescue.supervision import protect_for_good, supervise
+from backends.operations.rescue.supervision import protect_permanently, supervise
 from backends.operations.rescue.supervisor import start_operation
 
 
@@ -81,7 +81,7 @@ async def safe_path(
             return
         check = ClosingCheck(run, (*consent.stopped, *proposal.dead), proposal.actions)
         async with check.watching(), supervise(run, run.safeguards) as supervised:
-            await protect_for_good(supervised)
+            await protect_permanently(supervised)
             yield supervised
             await check.settle()
 

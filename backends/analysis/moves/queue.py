@@ -31,7 +31,7 @@ class Move(Struct, frozen=True):
     """The VMs that were confirmed for the same node. The move of one may bring others along."""
     keep: bool = False
     """Whether the move leaves its constraint."""
-    for_good: bool = False
+    permanent: bool = False
     """Whether that also stays after the operation."""
     undoes: float | None = None
     """When the action began that this move takes back, in epoch seconds."""

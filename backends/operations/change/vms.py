@@ -56,7 +56,7 @@ def restart(request: Request) -> Change | str:
     stop, start = stop_step(vm), start_step(vm)
     return _why_not_stoppable(request) or request.change_vm(
         replace(stop, command=commands.for_now(stop.command, vm.id)),
-        replace(start, command=commands.for_good(start.command)),
+        replace(start, command=commands.permanent(start.command)),
     )
 
 

@@ -103,7 +103,7 @@ def advise(context: Context, verdict: Verdict) -> Verdict:
     advised = adjust_verdict(context.backend.cluster, verdict, report)
     if not advised.expected_failures:
         return advised
-    cluster = expect_protection(context, advised.expected_failures, for_good=False)
+    cluster = expect_protection(context, advised.expected_failures, permanent=False)
     return adjust_verdict(cluster, verdict, report)
 
 
@@ -148,13 +148,13 @@ async def _audit(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditCh
     )
 
 
-def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -> Cluster:
+def expect_protection(context: Context, vms: Iterable[str], *, permanent: bool) -> Cluster:
     """Return the cluster as the queue will find it: only protected VMs migrate in parallel."""
     cluster = context.backend.cluster
     names = [
         name
         for name in vms
-        if for_good
+        if permanent
         or (context.policy.protect and unprotected(cluster, require_vm(cluster, name)) is None)
     ]
     return with_on_fail_block(cluster, names)

@@ -21,7 +21,7 @@ def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
     Each VM gets operations of its own, since one in a template would change other VMs too.
     """
     return tuple(
-        commands.for_good(commands.block_failed_migrations(vm.id, missing))
+        commands.permanent(commands.block_failed_migrations(vm.id, missing))
         for vm in vms
         if (missing := _missing(vm))
     )

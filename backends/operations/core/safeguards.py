@@ -130,18 +130,18 @@ async def plan_safeguards(
     journal: Journal,
     actions: Sequence[Action],
     policy: MigrationPolicy = DEFAULT_POLICY,
-    for_good: Collection[str] = (),
+    permanent: Collection[str] = (),
     limit: int | None = None,
     *,
     moved: Collection[str] = (),
 ) -> Safeguards:
-    """Return the safeguards for the live migrations among these actions. `for_good`: the VMs that
+    """Return the safeguards for the live migrations among these actions. `permanent`: the VMs that
     keep `on-fail=block`. `limit`: how many may leave a node at once, if not as usual. `moved`: the
     VMs that get a constraint."""
     cluster = backend.cluster
     trips = _find_trips(cluster, actions)
     if not trips:
-        return Safeguards(permanent=tuple(for_good))
+        return Safeguards(permanent=tuple(permanent))
     if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
         cluster = await backend.settled()  # libvirt's first answers may still be on their way
         trips = _find_trips(cluster, actions)
@@ -152,7 +152,7 @@ async def plan_safeguards(
         find_dependents(backend, [vm.id for vm in vms]),
         find_companions(backend, [vm.id for vm in vms], moved),
     )
-    permanent = tuple(for_good)
+    permanent = tuple(permanent)
     obstacles = {vm.id: why for vm in vms if (why := denied.get(vm.id) or _obstacle(cluster, vm))}
     planned = []
     for vm, forecast in zip(vms, forecasts, strict=True):

@@ -78,7 +78,7 @@ async def propose_evacuation(
     reserved = why_reserved(require_node(context.backend.cluster, node))
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
     plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
-    cluster = expect_protection(context, (each.vm for each in plan.vms), for_good=protect)
+    cluster = expect_protection(context, (each.vm for each in plan.vms), permanent=protect)
     alone = await find_tied(backend, [move.vm for move in plan.moves])
     alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
     vms = (replace(each, alone=each.vm in alone) for each in plan.vms)

@@ -21,7 +21,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.operations.fixes.rules import When, in_short, is_fully_stopped
-from backends.operations.fixes.run import is_stopped_for_good
+from backends.operations.fixes.run import is_permanently_stopped
 
 
 class DeferredFix(Struct, frozen=True):
@@ -91,6 +91,6 @@ def _due(journal: Journal, cluster: Cluster) -> Iterator[DeferredFix]:
 
 async def _rests(backend: Backend, vm: str) -> bool:
     try:
-        return await is_stopped_for_good(backend, vm)
+        return await is_permanently_stopped(backend, vm)
     except VmferryError:
         return False  # the next cluster state asks again

@@ -35,7 +35,7 @@ from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_shor
 from backends.pacemaker.cib.edits import effective_commands
 
 
-async def is_stopped_for_good(backend: Backend, vm_id: str) -> bool:
+async def is_permanently_stopped(backend: Backend, vm_id: str) -> bool:
     """Return whether the VM is stopped and the scheduler would leave it so. Between a stop and a
     start it would not. Raises what `Backend.simulate` raises."""
     vm = backend.cluster.vm(vm_id)
@@ -63,7 +63,7 @@ async def apply_fix(
     if not await _to_do(backend, fix.commands):
         run.say(Stage.DONE, f"{in_short(fix.commands)}: already done")
         return
-    if when is When.AT_NEXT_STOP and not await is_stopped_for_good(backend, vm.id):
+    if when is When.AT_NEXT_STOP and not await is_permanently_stopped(backend, vm.id):
         _defer(run, fix)
         run.say(Stage.DONE, f"{in_short(fix.commands)}: {when}")
         return
@@ -85,7 +85,7 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     vm_id, told = intent.vm, in_short(intent.commands)
     waited = intent.when == When.AT_NEXT_STOP
     to_do = await _to_do(backend, intent.commands)
-    if waited and to_do and not await is_stopped_for_good(backend, vm_id):
+    if waited and to_do and not await is_permanently_stopped(backend, vm_id):
         run.say(Stage.DONE, f"{told}: {When.AT_NEXT_STOP}")
         return
     for command in to_do:
@@ -174,7 +174,7 @@ async def _confirmed(
             f"the cluster has changed since: Pacemaker would now {now}", fix="review the new plan"
         )
     stopped = guests_stopped(cluster, fix, actions)
-    if fix.restarts and not stopped and not await is_stopped_for_good(backend, fix.vm):
+    if fix.restarts and not stopped and not await is_permanently_stopped(backend, fix.vm):
         stopped = (fix.vm,)  # it is between a stop and a start
     if stopped and not allow_reboot:
         raise Refused(

@@ -146,7 +146,7 @@ async def _choose_edits(
     """Return the edits and their predicted actions. The edits include constraints that the same
     operations left on other VMs, if removing those causes no further action."""
     restores = (
-        commands.for_good(commands.restore_meta(record.resource, each.name, each.before))
+        commands.permanent(commands.restore_meta(record.resource, each.name, each.before))
         for record in abandoned
         for each in record.settings
         if each.cause == record.resource

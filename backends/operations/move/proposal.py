@@ -163,7 +163,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Iterable[str]
     first = protections(vms) if options.protect else ()
     rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
     sent = move_commands(
-        expect_protection(context, targets, for_good=options.protect),
+        expect_protection(context, targets, permanent=options.protect),
         targets,
         alone={*rebooted, *tied},
         keep=options.keep,
@@ -206,7 +206,7 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
         for each in proposal.verdicts
     )
     return tuple(
-        replace(move, keep=options.keep, for_good=options.keep, undoes=options.undoes)
+        replace(move, keep=options.keep, permanent=options.keep, undoes=options.undoes)
         for verdict in verdicts
         for move in confirmed(verdict)
     )

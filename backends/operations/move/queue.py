@@ -286,7 +286,7 @@ class MoveQueue:
                 self._put(replace(item, state=ItemState.RUNNING, began_at=run.cluster.taken_at))
             all_of_them = replace(run, entries=tuple(part.entry for part in parts))
             try:
-                await send_moves(all_of_them, plans, for_good=items[0].move.for_good)
+                await send_moves(all_of_them, plans, permanent=items[0].move.permanent)
             except Refused:
                 if len(due := [*filter(self._is_due, items)]) == len(items):
                     raise

@@ -40,9 +40,9 @@ def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> M
     )
 
 
-async def send_moves(run: Run, plans: Sequence[Plan], *, for_good: bool) -> None:
+async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> None:
     """Send these moves in one write, once no other migration is running. `run`: with an entry for
-    each. `for_good`: their constraints stay after the operation.
+    each. `permanent`: their constraints stay after the operation.
 
     Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
     """
@@ -66,7 +66,7 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, for_good: bool) -> None
         needed = (_list_commands(require_vm(run.cluster, vm), to) for vm, to in targets.items())
         await run.require_permission([command for each in needed for command in each])
         check = partial(_require_no_worse, run.backend, plans)
-        await run.change(commands.moves(targets, keep=for_good), Stage.MOVING, check=check)
+        await run.change(commands.moves(targets, keep=permanent), Stage.MOVING, check=check)
     except VmferryError as error:
         may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
         if isinstance(error, Refused) or not may_have_arrived:

@@ -113,7 +113,7 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     if not planned:
         return next(iter(retractions), None)
     pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
-    for anchor in (*retractions, commands.for_good(commands.add_constraint(pin))):
+    for anchor in (*retractions, commands.permanent(commands.add_constraint(pin))):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor

@@ -68,7 +68,7 @@ async def supervise(run: Run, safeguards: Safeguards) -> AsyncIterator[Run]:
             yield run
 
 
-async def protect_for_good(run: Run) -> None:
+async def protect_permanently(run: Run) -> None:
     """Set `on-fail=block` where the operator has asked to keep it. This restarts nothing."""
     if vms := run.safeguards.permanent:
         await run.require_permission(protections([require_vm(run.cluster, vm) for vm in vms]))

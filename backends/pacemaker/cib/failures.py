@@ -66,7 +66,7 @@ def obstacles(
     for primitive in configured.primitives():
         for obstacle in (
             *(threshold_reached(configured, primitive) if has_counts else ()),
-            *_for_good(configured, primitive, ended),
+            *_find_final_failures(configured, primitive, ended),
         ):
             yield primitive.id, obstacle
 
@@ -118,7 +118,7 @@ def _is_over(
     return bool(expires_s and last and configured.clock.now_s > last + expires_s)
 
 
-def _for_good(
+def _find_final_failures(
     configured: ResolvedConfig, primitive: Primitive, ended: Mapping[str, Sequence[FinalFailure]]
 ) -> Iterator[Obstacle]:
     """The final failures of the resource itself, and of others in the same group or clone, which is
@@ -143,7 +143,7 @@ def _banned_by(
 def final_failures(node: str, resource: etree._Element) -> Iterator[FinalFailure]:
     """The final failures in a resource's history on a node."""
     for entry in resource.iterfind("lrm_rsc_op"):
-        if (words := _ended_for_good(entry)) is not None:
+        if (words := _describe_final_failure(entry)) is not None:
             reason = entry.get("exit-reason")
             yield FinalFailure(
                 resource.get("id", "").partition(":")[0],
@@ -155,7 +155,7 @@ def final_failures(node: str, resource: etree._Element) -> Iterator[FinalFailure
             )
 
 
-def _ended_for_good(entry: etree._Element) -> str | None:
+def _describe_final_failure(entry: etree._Element) -> str | None:
     rc, status = number(entry.get("rc-code")), number(entry.get("op-status"))
     if status in _STATUSES:
         return _STATUSES[status]

@@ -65,10 +65,10 @@ class Scene:
         await self.backend.refresh()
         self.before = await configured(self.backend)
 
-    async def plan(self, for_good=False, **policy):
+    async def plan(self, permanent=False, **policy):
         how = MigrationPolicy(**policy)
         self.proposal = await planned_move(
-            self.backend, VM, TARGET, self.journal, how, protect=for_good
+            self.backend, VM, TARGET, self.journal, how, protect=permanent
         )
         return self.proposal.safeguards
 
@@ -133,7 +133,7 @@ async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
 
 async def test_permanent_protection_stays_and_the_tuning_goes(scene):
     await scene.given(migrate_to_timeout_s=None)
-    await scene.plan(for_good=True)
+    await scene.plan(permanent=True)
     await scene.run()
     vm = found(scene.backend, VM)
     assert vm.blocks_on_failure and vm.migrate_to_timeout_s == 20

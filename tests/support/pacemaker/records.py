@@ -45,7 +45,7 @@ def end_move(text: bytes) -> Command | None:
     editor = Editor(text, new_owner("colleague"))
     records = editor.list_records()
     clears = (commands.clear_move(r.resource, r.prefers) for r in records if r.prefers)
-    return editor.write((*list_releases(records), *map(commands.for_good, clears)), records)
+    return editor.write((*list_releases(records), *map(commands.permanent, clears)), records)
 
 
 def after(text: bytes, *written: Command | None) -> bytes:

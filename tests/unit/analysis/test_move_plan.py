@@ -123,7 +123,7 @@ def test_those_that_no_failure_restarts_are_told_in_one_write() -> None:
     found = plan(*both, vms=("web1", "web2"), cluster=blocking)
     together = commands.moves({"web1": "bravo", "web2": "bravo"})
     rest = (commands.clear("web1"), commands.clear("web2"))
-    assert found.commands == (together, *map(commands.for_good, rest))
+    assert found.commands == (together, *map(commands.permanent, rest))
     half = replace(vm("web2"), migrate_to_on_fail="block")
     for other in (vm("web2"), half):
         one = make_cluster(block("web1"), other)

@@ -56,7 +56,8 @@ async def _fix(typed: str, cli: Invocation) -> None:
     def require_fit() -> None:
         if plan.obstacle or plan.update.obstacle:
             raise WorkflowFailed(
-                f"{vm} is not fit yet", fix="mend what the plan names, and fix it again"
+                f"{vm} is not fit yet",
+                fix=f"resolve the problems above, then rerun `vmferry fix {vm}`",
             )
 
     remaining = [each.text for each in plan.remaining]
