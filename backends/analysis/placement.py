@@ -27,6 +27,7 @@ from backends.model.cluster import (
     NodeKind,
 )
 from backends.model.explanation import INFINITY, Place, PlacementReasons
+from backends.model.failures import cite
 from backends.model.text import all_of
 
 _NOT_SIMPLY_RUNNING = {
@@ -139,7 +140,7 @@ def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
         yield "its target role is Stopped: somebody has stopped it"
     for failure in cluster.failures:
         if failure.resource == vm.id:
-            why = f": {failure.reason}" if failure.reason else ""
+            why = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
             yield f"its {failure.task} failed on {failure.node}{why}"
 
 
@@ -156,7 +157,7 @@ def _here(node: str, places: tuple[Place, ...]) -> Iterator[str]:
     others = [place for place in places if place.node != node and place.score is not None]
     best = others[0] if others else None
     if best is None or best.score is None or own.score > best.score:
-        yield f"{node} has the highest score for it, {in_words(own.score)}"
+        yield f"{node} has the highest score for it ({in_words(own.score)})"
     elif own.score == best.score:
         equal = ", ".join(place.node for place in others if place.score == own.score)
         yield (
@@ -164,7 +165,7 @@ def _here(node: str, places: tuple[Place, ...]) -> Iterator[str]:
             "runs there"
         )
     else:
-        yield f"{best.node} has a higher score for it, {in_words(best.score)}"
+        yield f"{best.node} has a higher score for it ({in_words(best.score)})"
 
 
 def in_words(score: int | None) -> str:

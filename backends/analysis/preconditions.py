@@ -67,7 +67,7 @@ class Unmet(Struct, frozen=True):
         return f"{self.option}: {self.effect}"
 
     def __str__(self) -> str:
-        return f"{self.reason}; {self.fix}"
+        return f"{self.option} ({self.effect}); {self.fix}"
 
 
 def unmet(cluster: Cluster, vm: VM, workflow: Workflow) -> Iterator[Unmet]:

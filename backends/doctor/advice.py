@@ -14,6 +14,7 @@ from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.impact import Effect, Start
 from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
@@ -176,11 +177,11 @@ def _reasons(vm: VM, action: Action, bad: tuple[Finding, ...]) -> Iterator[str]:
     first, *others = bad
     harm = next((finding for finding in bad if finding.effect is Effect.HARMS), None)
     if harm is not None:
-        yield f"the migration would harm {vm.id}: {in_words(harm)}; {harm.why}"
+        yield with_reason(f"the migration would harm {vm.id}", in_words(harm)) + f"; {harm.why}"
         others = [finding for finding in bad if finding is not harm]
     else:
         follows = _on_fail_text(vm, action, bad)
-        yield f"the migration of {vm.id} would fail: {in_words(first)}; {follows}"
+        yield with_reason(f"the migration of {vm.id} would fail", in_words(first)) + f"; {follows}"
     for finding in others:
         yield f"also: {in_words(finding)}"
 
@@ -191,7 +192,7 @@ def _on_fail_text(vm: VM, action: Action, bad: tuple[Finding, ...]) -> str:
     node = action.target if arrives else action.source
     match vm.migrate_from_on_fail if arrives else vm.migrate_to_on_fail:
         case "block":
-            return f"it would then be blocked, and {name} keeps running on {node}"
+            return f"it would then be blocked, and {name} would keep running on {node}"
         case "ignore" if not arrives:
             return f"Pacemaker would then stop {name} on {node} all the same"
         case "fence":

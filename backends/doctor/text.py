@@ -26,7 +26,10 @@ class FixLine(Struct, frozen=True):
         return "    " if self.in_block else "→ "
 
     def __str__(self) -> str:
-        return f"on {', '.join(self.nodes)}: {self.text}".rstrip() if self.nodes else self.text
+        if not self.nodes:
+            return self.text
+        names_file = self.fix.file and f"in {self.fix.file}:" in self.text
+        return f"on {', '.join(self.nodes)}{',' if names_file else ':'} {self.text}".rstrip()
 
 
 _GRAVEST = (Now.IMPAIRED, Now.AT_RISK, Now.UNPROTECTED)
@@ -65,7 +68,7 @@ def first_step(findings: Iterable[Finding]) -> str | None:
     first = groups[0][0]
     where = f" ({place(first)})" if place(first) else ""
     count = f", of {len(groups)} errors" if len(groups) > 1 else ""
-    return f"mend first{count}: {first.seen}{where}"
+    return f"fix first{count}: {first.seen}{where}"
 
 
 def place(finding: Finding) -> str:

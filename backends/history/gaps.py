@@ -32,8 +32,8 @@ def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | 
     if not record.files and not record.unreachable:
         yield EXPIRED, None, "Pacemaker has no records"
     if record.files and (oldest := record.files[0].at) > began:
-        reach = "can be read" if record.unreachable else "are left"
-        yield EXPIRED, None, f"no records from before {moment_text(oldest, time.time())} {reach}"
+        which = "the records that can be read" if record.unreachable else "Pacemaker's records"
+        yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, time.time())}"
     for node, at in _overwritten(record):
         if at > max(began, record.files[0].at):
             first = moment_text(at, time.time())
@@ -65,4 +65,4 @@ def no_events_text(record: ClusterHistory, began: float, subject: str | None = N
         return f"nothing happened{to}"
     if record.dc in record.unreachable:
         return f"it is not known what happened{to}: the records are on {record.dc}"
-    return f"it is not known whether anything happened{to}: the available records have no event"
+    return f"it is not known whether anything happened{to}: the available records show no events"

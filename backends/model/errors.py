@@ -28,6 +28,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backends.model.text import count_colons
+
 
 class VmferryError(Exception):
     """What failed, where, and what to do about it."""
@@ -107,6 +109,13 @@ class Unknown(VmferryError):
 
 class Refused(VmferryError):
     """vmferry will not do it."""
+
+    @property
+    def text(self) -> str:
+        text = super().text
+        if text != self.what and count_colons(self.what):
+            return f"refused for {self.where}, because {self.what}"
+        return text
 
 
 class WorkflowFailed(VmferryError):

@@ -6,11 +6,20 @@ import re
 
 from msgspec import Struct
 
+from backends.model.text import with_reason
+
 _SAYS_NOTHING = re.compile(
     r"(\S+: )?live migration to \S+ failed: \d+|Failed to start virtual domain \S+"
     r"|forced stop failed|it ended with exit code \d+|(unknown )?error( occurred)?",
     re.IGNORECASE,
 )
+
+
+def cite(message: str, resource: str) -> str:
+    """Prepare another program's message about a resource for use in a sentence. Drop the name that
+    agents put first, and quote the rest if it has colons of its own."""
+    message = message.removeprefix(f"{resource}: ")
+    return f'"{message}"' if ": " in message else message
 
 
 class FailedOperation(Struct, frozen=True):
@@ -56,13 +65,16 @@ class OperationError(Struct, frozen=True):
         """A sentence about the failure, with this error in place of a reason that says nothing."""
         operation = self.operation
         if self.message is None:
-            unknown = f"{text} (the real error is not known: {self.missing})"
+            unknown = f"{text}; the real error is not known ({self.missing})"
             return unknown if operation.lacks_reason else text
-        if operation.lacks_reason and operation.reason and text.endswith(operation.reason):
-            return text.removesuffix(operation.reason) + self.message
-        return text if self.message in text else f"{text}: {self.message}"
+        reason, message = (
+            cite(each, operation.resource) for each in (operation.reason, self.message)
+        )
+        if operation.lacks_reason and reason and text.endswith(reason):
+            return text.removesuffix(reason) + message
+        return text if message.strip('"') in text else with_reason(text, message)
 
     def __str__(self) -> str:
         operation = self.operation
         text = f"{operation.task} of {operation.resource} failed on {operation.node}"
-        return self.added_to(f"{text}: {operation.reason}" if operation.reason else text)
+        return self.added_to(with_reason(text, cite(operation.reason, operation.resource)))

@@ -12,7 +12,14 @@ from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.placement import in_words
 from backends.analysis.states import Presence, presence
 from backends.history.timeline.grouping import FENCED
-from backends.history.why.text import CASUALTIES, author, fixes, further_failures, outage_text
+from backends.history.why.text import (
+    CASUALTIES,
+    author,
+    decision_text,
+    fixes,
+    further_failures,
+    outage_text,
+)
 from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation, Place, PlacementReasons
 from backends.model.text import moment_text
@@ -88,7 +95,7 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
     yield from (styled(f"  {text}", Tone.BAD) for text in further_failures(past, at))
     yield from (styled(f"  Fix: {text}") for text in fixes(past))
     if past.event.vm is None and len(past.chain) > 1 and past.chain[-2].text not in past.summary:
-        yield styled(f"  The cause: {past.chain[-2].text}", tone)
+        yield styled(f"  This happened because {past.chain[-2].text}", tone)
     for each in past.remainders:
         yield styled(f"⚠ {each.text}", Tone.WARN)
         if each.key is not None:
@@ -96,7 +103,7 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
             yield keyed(each.key, f"{what} (shows a preview first)")
     title, others = "Other outages (their causes are in History, key 4)", past.others
     if past.event.vm != past.subject:
-        title = CASUALTIES
+        title = "Guests that went down"
         others = past.casualties or tuple(dict.fromkeys((*others, *outages([past.event]))))
     if others:
         yield from heading(title)
@@ -131,8 +138,7 @@ def _past(past: Explanation, at: float) -> Iterator[Content]:
     fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]
     steps = [(e.at, MARKS[e.severity], f"{e.text}{author(e)}") for e in (*past.chain, *fencings)]
     if past.decision is not None:
-        reason = f": {past.decision.reason}" if past.decision.reason else ""
-        decided = f"the scheduler decided: {past.decision}{reason}"
+        decided = decision_text(past.decision)
         steps.append((past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided))
     for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
         when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)

@@ -10,6 +10,7 @@ from backends.analysis.health.causes import Errors
 from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind
 from backends.analysis.health.text import casualty_text, headline, moment_of, step_text, unnamed
 from backends.model.cluster import Cluster
+from backends.model.failures import cite
 from backends.model.text import moment_text
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
@@ -85,7 +86,8 @@ def _rows(
     for failure in cluster.failures:
         key = (
             f"{moment_text(failure.at, cluster.taken_at)} {failure.task} of {failure.resource} on "
-            f"{failure.node}, exit code {failure.rc}: {failure.reason or 'no reason is recorded'}"
+            f"{failure.node}, exit code {failure.rc}: "
+            f"{cite(failure.reason, failure.resource) or 'no reason is recorded'}"
         )
         text = error.added_to(key) if (error := errors.get(failure)) else key
         if cluster.vm(failure.resource) is not None:

@@ -412,7 +412,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     elif grade is not None:
         where = f" on {vm.node}" if vm.node else ""
         gone = ", where libvirt does not find its guest" if vm.missing else ""
-        why = f": {failures[-1]}" if failures else ""
+        why = f", because {failures[-1]}" if failures else ""
         text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_for_state(vm)
         yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or own, steps=steps)
     elif vm.failed and not failures:

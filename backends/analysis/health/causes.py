@@ -10,8 +10,8 @@ from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
 from backends.analysis.states import SILENT, node_state_text
 from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind, VMState
-from backends.model.failures import OperationError
-from backends.model.text import all_of
+from backends.model.failures import OperationError, cite
+from backends.model.text import all_of, with_reason
 
 QUORUM = "quorum"
 """The fault of everything that follows from a lost quorum."""
@@ -53,10 +53,9 @@ def failed_fencings(cluster: Cluster, node: str) -> list[Fencing]:
 
 def failure_text(failure: Failure, errors: Errors) -> str:
     """With the real error, if that has been looked up."""
-    error = errors.get(failure)
-    said = error.added_to(failure.reason).lstrip(": ") if error else failure.reason
-    said = said.removeprefix(f"{failure.resource}: ")  # agents name it, too
-    return f"{failure.task} of {failure.resource} failed on {failure.node}{said and f': {said}'}"
+    what = f"{failure.task} of {failure.resource} failed on {failure.node}"
+    text = with_reason(what, cite(failure.reason, failure.resource))
+    return error.added_to(text) if (error := errors.get(failure)) else text
 
 
 def fault_of_failure(cluster: Cluster, failure: Failure) -> str:

@@ -11,6 +11,7 @@ from msgspec import Struct
 from backends.analysis.op_history import last_operation
 from backends.analysis.states import node_state_text, state_text
 from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
+from backends.model.failures import cite
 from backends.model.timeline import Severity
 
 
@@ -155,7 +156,7 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
 
 
 def failure_text(failure: Failure) -> str:
-    reason = f": {failure.reason}" if failure.reason else ""
+    reason = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
     return f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
 
 

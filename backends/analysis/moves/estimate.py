@@ -311,7 +311,7 @@ def estimate_text(estimate: Estimate) -> str:
     vm, dirty = estimate.vm, estimate.dirty_rate_bytes_per_s
     if estimate.duration_s is not None and estimate.pause_ms is not None:
         duration, pause = range_text(estimate.duration_s), pause_text(estimate.pause_ms[1])
-        basis = "" if estimate.is_timed else " (no copy timed yet)"
+        basis = "" if estimate.is_timed else " (not measured yet)"
         condition = ", if it is not busy (not measured)" if dirty is None else ""
         return f"{vm} takes {duration}{basis}, downtime up to about {pause}{condition}"
     if estimate.option is not None:
@@ -319,11 +319,11 @@ def estimate_text(estimate: Estimate) -> str:
     if estimate.rate_bytes_per_s is None:
         return f"no forecast for {vm}: the size of its memory is not known"
     if not estimate.may_stall:
-        return f"no forecast for {vm}: its link tells no speed, and no copy was timed yet"
+        return f"no forecast for {vm}: the link speed is unknown, and no migration was timed"
     return (
-        f"the copy of {vm} {'will' if estimate.finishes is False else 'may'} not finish by "
-        f"itself: the guest dirties {rate_text(dirty)}, and "
-        f"{_range_text(*map(rate_text, estimate.rate_bytes_per_s))} can be sent"
+        f"{vm} is busy, and its migration {'will' if estimate.finishes is False else 'may'} not "
+        f"finish unless it is throttled (it dirties {rate_text(dirty)}; the link carries "
+        f"{_range_text(*map(rate_text, estimate.rate_bytes_per_s))})"
     )
 
 

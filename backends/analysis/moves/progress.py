@@ -61,15 +61,15 @@ def judge_passes(migration: Migration) -> Migration:
 
 
 def progress_text(migration: Migration) -> str:
-    """Such as `pass 4, leaves 62 MiB → 60 MiB → 61 MiB, throttled 30 %, does not converge`. What
-    is not known is left out."""
+    """Describe what is known of the progress, such as `pass 4, 61 MiB left, 2 s to go`."""
     if migration.preparation is Preparation.OPENING_DISKS:
         return f"waiting for QEMU on {migration.target} to start and open its disks"
     if migration.phase is not Phase.COPYING or migration.percent is None:
         return migration.activity
     words = [f"pass {migration.iteration or 1}"]
     if migration.pass_bytes:
-        words.append(f"leaves {' → '.join(map(bytes_text, migration.pass_bytes))}")
+        left = bytes_text(migration.pass_bytes[-1])
+        words.append(f"stuck at {left}" if migration.stalled else f"{left} left")
     else:
         words.append(f"{migration.percent:.0f} % of {bytes_text(migration.total_bytes)}")
     if migration.throttle_percent:

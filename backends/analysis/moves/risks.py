@@ -54,8 +54,8 @@ def failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
         others = [each.id for each in cluster.vms if each.node == node and each.id not in names]
         guests = f" ({some_of(others)})" if others else ""
         there = "there" if len(names) == 1 else "still there"
-        answer = f"Pacemaker {verb} {node}: all guests {there}{guests} are restarted"
-        found[f"{answer}, and so is the one that migrated"] = names
+        restarts = f"which restarts all guests {there}{guests} and the migrated one"
+        found[f"Pacemaker {verb} {node}, {restarts}"] = names
     for answer, names in found.items():
         yield f"if the stop of {any_of(names)} on its source fails after the copy, {answer}"
 
@@ -157,7 +157,7 @@ def automatic_protection(
         others = ", and likewise for the others" if len(protected) > 1 else ""
         yield (
             f"{_changes(protected, moved)}, vmferry puts the VM into maintenance mode until the "
-            "migration has ended, or longer if Pacemaker would then stop other guests: "
+            "migration has ended, or longer if Pacemaker would then stop other guests. It runs "
             f"{commands.set_maintenance(protected[0])}{others}"
         )
     by_reason: dict[str, list[str]] = defaultdict(list)

@@ -328,7 +328,7 @@ def _obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:
     """The node of the VM that it is kept apart from, with the text of a real cluster."""
     other = state.guests.get(guest.apart_from or "")
     if other is not None and other.host is not None:
-        text = f"with-{guest.id} keeps it apart from {other.id}, which is there"
+        text = f"anti-colocated with {other.id}, which runs there (with-{guest.id})"
         yield Obstacle(other.host, text)
 
 

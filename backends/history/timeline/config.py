@@ -317,8 +317,8 @@ def _same(old: etree._Element | None, new: etree._Element | None) -> bool:
 def _set(was: str | None, now: str | None) -> str:
     """What happened to a value, after "was"."""
     if now is None:
-        return f"removed (before: {was})"
-    return f"set to {now} (before: {'not set' if was is None else was})"
+        return f"removed (was {was})"
+    return f"set to {now or 'an empty value'} (was {'not set' if was is None else was})"
 
 
 def _join_phrases(phrases: list[str]) -> str:
@@ -330,7 +330,7 @@ def _join_phrases(phrases: list[str]) -> str:
 def _needs(old: Mapping[str, str], new: Mapping[str, str]) -> str:
     """What has changed in the utilization of a VM."""
     told = (
-        f"{now or 'nothing'} of {name} (before: {was or 'not set'})"
+        f"{now or 'nothing'} of {name} (was {was or 'not set'})"
         for name, was, now in _different(dict(sorted(old.items())), new)
     )
     return f"needs {' and '.join(told)}"

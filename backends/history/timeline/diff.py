@@ -21,6 +21,7 @@ from backends.history.timeline.patch import (
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import LOST, NodeState
 from backends.model.replace import replace
+from backends.model.text import with_reason
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.xml import parse
 
@@ -92,7 +93,7 @@ def who(after: TransitionInput) -> str | None:
 def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
     for (vm, node), reason in after.barred.items():
         if (vm, node) not in before.barred and after.nodes.get(node) not in GONE:
-            text = f"{vm} may not run on {node} any more: {reason}"
+            text = with_reason(f"{vm} may not run on {node} any more", reason)
             entry = Entry(after.at, "barred", Severity.WARNING, text, vm, node, reason=reason)
             yield Change(entry, (attributes_of(node), history_of(node, vm)))
 
@@ -136,7 +137,7 @@ def _attributes(
         for name in sorted(old.keys() | new.keys()):
             if old.get(name) != new.get(name):
                 now, was = (each.get(name, "not set") for each in (new, old))
-                text = f"the attribute {name} of {node} is {now} (before: {was})"
+                text = f"the attribute {name} of {node} is {now} (was {was})"
                 set_by = author if by_hand else None
                 entry = Entry(after.at, "attribute", Severity.NEUTRAL, text, node=node, who=set_by)
                 own = section("nodes", Step("node", "uname", node))

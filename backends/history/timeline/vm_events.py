@@ -12,7 +12,7 @@ from msgspec import Struct
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.model.cluster import NodeState, Operation
-from backends.model.failures import FailedOperation
+from backends.model.failures import FailedOperation, cite
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib.parser import VMResource
@@ -213,7 +213,7 @@ def failure_text(vm: str, operation: Operation) -> str:
     }
     what = words.get(operation.task, f"the {operation.task} of {vm} on {operation.node}")
     verb = "timed out" if operation.status == TIMED_OUT else "failed"
-    return f"{what} {verb}: {_failure_reason(operation)}"
+    return f"{what} {verb}: {cite(_failure_reason(operation), vm)}"
 
 
 def _failure_reason(operation: Operation) -> str:

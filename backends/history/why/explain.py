@@ -35,6 +35,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
 from backends.model.explanation import Alternative, Explanation
+from backends.model.failures import cite
 from backends.model.names import resolve
 from backends.model.plan import Action
 from backends.model.replace import replace
@@ -149,7 +150,7 @@ async def _with_decision(
             try:
                 own = await _planned(record, case, what_if)
             except VmferryError as error:
-                doubts.append(f"{what_if.what}: {error.what}")
+                doubts.append(f"what would have happened {what_if.what}: {error.what}")
                 continue
             if case.saved_by(own):
                 savings.append(Alternative(what_if.what, own))
@@ -172,7 +173,7 @@ def _in_full(case: Case, chain: CausalChain) -> Action:
     changed = [each.text for each in chain[:-1]][-1:]
     reason = reason_of(case.decided, case.decision, case.decisive, "".join(changed))
     for error in (each.error for each in chain if each.error and each.error.message):
-        if reason and reason.endswith(error.operation.reason):
+        if reason and reason.endswith(cite(error.operation.reason, error.operation.resource)):
             reason = error.added_to(reason)
     return replace(case.decided, reason=reason)
 

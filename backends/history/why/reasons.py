@@ -110,7 +110,7 @@ class _Reasons(Struct, frozen=True):
         """What keeps the VM from each node. Of a node that is about to be fenced nothing else
         counts."""
         fenced = {
-            each.source: f"it must be fenced{f': {each.reason}' if each.reason else ''}"
+            each.source: f"it must be fenced{f' ({each.reason})' if each.reason else ''}"
             for each in self.decision
             if each.kind is ActionKind.FENCE and each.source is not None
         }
@@ -128,7 +128,7 @@ class _Reasons(Struct, frozen=True):
         obstacles = self.then.cib.obstacles
         apart = [each for each in obstacles.colocations_by_vm.get(self.vm, ()) if each.apart]
         if apart:
-            return tuple(f"{each.name} keeps it apart from {each.other}" for each in apart)
+            return tuple(f"it is anti-colocated with {each.other} ({each.name})" for each in apart)
         if obstacles.needs.get(self.vm):
             return ("other resources needed its capacity",)
         return tuple(_beside_roles(self.vm, self.then)) or tuple(self._what_it_lacks())

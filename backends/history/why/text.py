@@ -8,10 +8,11 @@ from collections.abc import Iterator, Sequence
 from backends.analysis.remedies import fix_for
 from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
 from backends.model.explanation import Explanation, Remainder
-from backends.model.text import moment_text, span_text
+from backends.model.plan import Action
+from backends.model.text import moment_text, span_text, with_reason
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
-CASUALTIES = "Guests that went down"
+CASUALTIES = "This took down"
 _LEADS_TO_STOP_S = 900.0
 """A guest may take this long to shut down after the failure for which it is recovered."""
 _WHAT = {
@@ -29,7 +30,7 @@ def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Ou
     outage = outage_of(event)
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
     if casualties:
-        return f"{what}. {CASUALTIES}: {', '.join(dict.fromkeys(each.vm for each in casualties))}"
+        return f"{what}. {CASUALTIES} {', '.join(dict.fromkeys(each.vm for each in casualties))}"
     if outage is not None and outage.kind is OutageKind.LOST:
         if (fenced_for := _fenced_for(chain, outage)) is not None:
             stays = f". No other node could run it ({kept_down})" if kept_down else ""
@@ -67,9 +68,21 @@ def further_failures(explanation: Explanation, now: float) -> Iterator[str]:
     """The failures with an error that the summary does not quote, each error once."""
     quoted = explanation.summary
     for each in explanation.failures:
-        if ((each.error and each.error.message) or each.text) not in quoted:
+        message = (each.error and each.error.message) or each.text
+        if message not in quoted and each.text not in quoted:
             quoted += each.text
             yield f"{moment_text(each.at, now)} {each.text}"
+
+
+def decision_text(decision: Action) -> str:
+    """Say what the scheduler decided, and why."""
+    return with_reason(f"Pacemaker decided to {decision}", decision.reason)
+
+
+def doubt_text(doubt: str) -> str:
+    """Turn what could not be checked into a sentence."""
+    is_question = doubt.startswith(("what ", "when ", "whether ", "which ", "who ", "why "))
+    return f"it is not known {doubt}" if is_question else with_reason("not known", doubt)
 
 
 def failed_since(explanation: Explanation) -> bool:
@@ -130,7 +143,7 @@ def waiting_text(outage: Outage, now: float | None = None) -> str:
 
 
 def outage_text(outage: Outage, now: float | None = None) -> str:
-    """Such as `web1 was rebooted: it was down for 42 s, from 21:24:31 to 21:25:13`. `now`: epoch
+    """Such as `web1 was rebooted and was down for 42 s, from 21:24:31 to 21:25:13`. `now`: epoch
     seconds; times of another day have their date."""
     now = time.time() if now is None else now
     what = _WHAT[outage.kind].format(node=outage.node or "its node")
@@ -138,8 +151,9 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     if outage.ended is None:
         return f"{outage.vm} {what} at {began}, and has not come back"
     ended = moment_text(outage.ended, now)
-    span = f"it was down for {span_text(outage.printed_s)}, from {began} to {ended}"
-    return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"
+    verb = "stayed" if outage.kind in (OutageKind.LOST, OutageKind.STOPPED) else "was"
+    span = f"{verb} down for {span_text(outage.printed_s)}, from {began} to {ended}"
+    return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')} and {span}"
 
 
 def doubts_about(outage: Outage) -> Iterator[str]:
@@ -153,7 +167,7 @@ def doubts_about(outage: Outage) -> Iterator[str]:
         )
 
 
-_AGAIN = {OutageKind.ENDED: ", and was restarted"}
+_AGAIN = {OutageKind.ENDED: ", was restarted"}
 
 
 def _cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:

@@ -384,21 +384,21 @@ def _summarize(forecasts: Sequence[Estimate]) -> list[str]:
     if len(forecasts) <= _MOST_FORECASTS:
         return [*map(estimate_text, forecasts)]
     longest = max(forecasts, key=lambda each: each.duration_s[1] if each.duration_s else 0)
-    return [f"the longest of {len(forecasts)} migrations: {estimate_text(longest)}"]
+    return [f"{estimate_text(longest)} (the longest of {len(forecasts)} migrations)"]
 
 
 def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
     for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
         if text:
-            yield f"{names}, for this move alone: {text}"
+            yield f"for this move only, vmferry gives {names} {text}"
 
 
 def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
     if protected := [each.vm for each in planned if each.protect]:
         how_long = " for this move" if {*protected} & {*exposed} else ""
         yield (
-            f"protected by on-fail=block{how_long}: if a copy fails, the guest runs on, and "
-            "vmferry recovers the VM and keeps it where it is"
+            f"protected by on-fail=block{how_long}, so if a migration fails, the guest keeps "
+            "running where it is and vmferry clears the failure"
             + (f" ({some_of(protected)})" if len(protected) < len(planned) else "")
         )
 
@@ -407,14 +407,16 @@ def _describe_steering(planned: Sequence[Safeguard], obstacles: Mapping[str, str
     budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
     limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
     abort = (
-        "; a copy that cannot finish is aborted in time" if len(obstacles) < len(planned) else ""
+        "; a migration that cannot finish is aborted in time"
+        if len(obstacles) < len(planned)
+        else ""
     )
-    return f"the allowed pause rises up to {limits}{abort}"
+    return f"vmferry may raise the allowed downtime to {limits}{abort}"
 
 
 def _tuning_text(safeguard: Safeguard) -> str:
     timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
-    return "; ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
+    return " and ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
 
 
 def _group(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:

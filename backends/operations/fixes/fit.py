@@ -161,7 +161,7 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
     actions = await predict_side_effects(context.backend, intent.edits)
     refusal = why_harmful(cluster, actions)
     if not (intent.edits or plan.update.commands):
-        refusal = plan.update.obstacle or f"{intent.vm} lacks nothing that vmferry can set now"
+        refusal = plan.update.obstacle or f"there is no automatic fix for {intent.vm}"
     return Proposal(
         context=context,
         plan=plan,

@@ -16,6 +16,7 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.core.run import Run
@@ -51,8 +52,10 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     """Hand the blocked VM back to Pacemaker. Returns the error that tells the operator of the
     failure, and of what has become of the guest. `run`: with the entry that has moved it."""
     backend, run = run.backend, run.about(vm.id).allowing(())
-    reason = f" ({failed.exit_reason})" if failed.exit_reason else ""
+    reason = f" ({cite(failed.exit_reason, vm.id)})" if failed.exit_reason else ""
     what = f"the migration of {vm.id} to {failed.target} failed{reason}"
+    if failed.succeeded and runs_on_after_failure(vm) == failed.target:
+        what = f"{vm.id} reached {failed.target}, but its health check failed"
     why = f"`vmferry why {vm.id}` shows the cause"
     run.say(Stage.GUARDING, f"{what}: recovering it")
 
@@ -92,9 +95,9 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         lost = ", and its guest has died" if died else ""
         return WorkflowFailed(f"{what}{lost}: {error.text}{held}", fix=error.fix or why)
     if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
-        return WorkflowFailed(f"{what}, and so did the next one{held}", fix=why)
+        return WorkflowFailed(f"{what}, and so did the next migration{held}", fix=why)
     return WorkflowFailed(
-        f"{what}: its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
+        f"{what}. Its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
         fix=why,
     )
 

@@ -54,7 +54,7 @@ class Obstacles(Struct, frozen=True):
     def _with(self, one: Colocation, places: Mapping[str, tuple[str, ...]]) -> Iterator[Obstacle]:
         there = places.get(one.other, ())
         if one.apart:
-            why = f"{one.name} keeps it apart from {one.other}, which is there"
+            why = f"anti-colocated with {one.other}, which runs there ({one.name})"
             yield from (Obstacle(node, why) for node in there)
         else:
             why = f"{one.name} requires it on the same node as {one.other}, which is not there"

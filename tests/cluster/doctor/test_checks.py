@@ -139,7 +139,7 @@ async def test_a_migration_that_would_fail_is_blocked_as_foretold(
         seeded_lab.reset()
     assert after.boot_id == guest.boot_id
     assert (plan.verdict.kind, plan.reboots) == (VerdictKind.FAILS, False)
-    assert "web1 keeps running on alpha" in plan.verdict.reasons[0]
+    assert "web1 would keep running on alpha" in plan.verdict.reasons[0]
 
 
 @pytest.mark.parametrize(

@@ -180,7 +180,9 @@ async def test_a_blocked_vm_is_one_problem_with_its_reason() -> None:
     async with SimulatedBackend(speed=0, scenario="failed") as backend:
         await backend.advance(30)
         (only,) = health(backend.cluster).urgent
-    assert only.text.startswith("web1 is blocked on alpha: migrate_to of web1 failed on alpha: ")
+    assert only.text.startswith(
+        "web1 is blocked on alpha, because migrate_to of web1 failed on alpha: "
+    )
 
 
 async def test_a_rebooted_guest_runs_and_is_no_problem() -> None:

@@ -19,8 +19,8 @@ from support.waiting import PATIENCE_S
 from support.workflow_helpers import written
 
 REASON = (
-    "the migration of web1 would fail: ssh on alpha: qemu+ssh://bravo/system cannot be reached: "
-    "Cannot recv data: Host key verification failed.: Connection reset by peer; Pacemaker would "
+    "the migration of web1 would fail (ssh on alpha: qemu+ssh://bravo/system cannot be reached: "
+    "Cannot recv data: Host key verification failed.: Connection reset by peer); Pacemaker would "
     "then stop web1 and start it again"
 )
 
@@ -44,7 +44,7 @@ def test_on_fail_block_turns_it_into_a_side_effect(vmferry: Vmferry) -> None:
     backend.world.state.guests["web1"].on_fail = "block"
     ended = vmferry("preview", "web1", "bravo", on=backend)
     assert ended.out.startswith("web1 → bravo: WILL FAIL\n")
-    assert "it would then be blocked, and web1 keeps running on alpha" in ended.out
+    assert "it would then be blocked, and web1 would keep running on alpha" in ended.out
 
 
 def test_another_target_is_as_live_as_ever(vmferry: Vmferry) -> None:

@@ -90,10 +90,10 @@ def test_a_healthy_cluster_ends_with_zero_and_its_warnings(vmferry: Vmferry) -> 
 def test_something_wrong_ends_with_one_and_comes_first(vmferry: Vmferry) -> None:
     ended = vmferry("doctor", on=Broken())
     assert ended.code == 1
-    step, _, first, second, why, *_ = ended.out.splitlines()
-    assert step.startswith("mend first: libvirt does not answer")
+    step, _, first, where, seen, why, *_ = ended.out.splitlines()
+    assert step.startswith("fix first: libvirt does not answer")
     assert first == "WRONG  libvirt: daemon"
-    assert second.startswith("  bravo: libvirt does not answer")
+    assert where == "  bravo:" and seen.startswith("    libvirt does not answer")
     assert why.startswith("  why: ")
 
 

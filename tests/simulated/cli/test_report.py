@@ -42,7 +42,7 @@ def test_it_holds_the_state_what_happened_and_why_the_doctor_and_what_was_sent(
     assert "delta was put in standby (by ann with crm\\_standby on alpha)" in text
     assert "## Why: the migration of web1 alpha → bravo timed out" in text
     assert "- It would not have happened with on-fail=block on its migrate\\_to" in text
-    assert "Not known: no records from before" in text
+    assert "Not known: Pacemaker's records only go back to" in text
     assert "## Doctor" in text and "could not be examined" not in text
     assert "on alpha: `crm_resource --move -r web2 -N alpha`" in text
     assert stat.S_IMODE(file.stat().st_mode) == 0o600

@@ -26,7 +26,7 @@ def test_since_tells_the_night_worst_first(
     ended = vmferry("since", "-7h", past=night)
     assert ended.code == 0
     dark, *lines = ended.out.splitlines()
-    assert dark.startswith("! no records from before")
+    assert dark.startswith("! Pacemaker's records only go back to")
     assert "bravo was lost" in lines[0]
     assert any("timed out" in line for line in lines)
     assert any("(by ann with crm_standby on alpha)" in line for line in lines)
@@ -68,12 +68,18 @@ def test_why_of_now_begins_with_the_outage_and_what_still_stands_in_the_way(
     ended = vmferry("why", "web1", on=backend)
     assert ended.code == 0
     first, second = ended.out.splitlines()[:2]
-    assert first.startswith("web1 went down with bravo: it was down for 4 min")
+    assert first.startswith("web1 went down with bravo and stayed down for 4 min")
     assert "banned from" in first and "(by carl" in first
     assert "are still set, perhaps on purpose (vmferry clear web1, or c on the board)" in second
-    assert "\nweb1 runs on bravo\n  bravo has the highest score for it, 100\n" in ended.out
-    assert "alpha  -INFINITY: cli-ban-web1-on-alpha bans it from this node" in ended.out
-    assert "also: web1 was rebooted: it was down for" in ended.out
+    assert "\nweb1 runs on bravo\n  bravo has the highest score for it (100)\n" in ended.out
+    assert "alpha: cli-ban-web1-on-alpha bans it from this node" in ended.out
+    assert "also: web1 was rebooted and was down for" in ended.out
+
+
+def test_why_shows_scores_and_the_start_of_the_records_only_if_verbose(vmferry) -> None:
+    plain, verbose = (vmferry("demo", "why", "web1", *more).out for more in ((), ("--verbose",)))
+    for detail in ("bravo (0)", "only go back to"):
+        assert detail in verbose and detail not in plain
 
 
 def test_why_of_now_as_json(vmferry: Callable[..., Ended]) -> None:

@@ -79,7 +79,7 @@ async def test_why_a_vm_was_down_tells_the_outage_the_bans_and_what_removes_them
     ]
     assert found.outage is not None and found.outage.took_s is not None
     assert found.outage.kind is OutageKind.LOST and 240 <= found.outage.took_s <= 260
-    assert "web1 went down with bravo: it was down for 4 min" in found.summary
+    assert "web1 went down with bravo and stayed down for 4 min" in found.summary
     assert "banned from alpha, charlie and delta (by carl" in found.summary
     (left,) = found.remainders
     assert (left.command, left.key) == ("vmferry clear web1", "c")
@@ -97,7 +97,7 @@ async def test_a_node_fenced_after_a_failed_stop_took_that_vm_down_too(
     world.advance(120)
     async with calm.record as record:
         found = await explain(record, source, await record.span(0.0))
-    _, _, down = found.summary.partition("Guests that went down: ")
+    _, _, down = found.summary.partition("This took down ")
     assert set(down.split(", ")) == there
 
 

@@ -190,7 +190,7 @@ async def test_failed_migration_stops_the_rolling_reboot(
     plan = await plan_rolling_reboot(backend, ["charlie"])
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert "stopped at charlie" in str(error) and "db-primary on it" in str(error)
-    assert "its guest keeps running on charlie, and Pacemaker manages it again" in str(error)
+    assert "Its guest keeps running on charlie, and Pacemaker manages it again" in str(error)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 1])
     await go_on(backend, journal)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 2])

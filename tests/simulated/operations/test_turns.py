@@ -50,7 +50,8 @@ async def test_both_companions_keep_running_together_after_a_failure(
 ):
     backend.world.fail_next_migration(failing, task)
     error = await failure_of(carry_out(move, backend, moved, "bravo", journal))
-    assert f"the migration of {failing} to bravo failed" in str(error)
+    what = "to bravo" if task == "migrate_to" else "reached bravo, but its health check"
+    assert f"{failing} {what} failed" in str(error)
     assert found(backend, "web1").nodes == found(backend, "dns1").nodes
 
 

@@ -73,7 +73,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
         assert operator.at("✖ error")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
         assert operator.sees("alpha: charlie resolves to 127.0.1.1")
         assert operator.sees("why: a migration to the node of that name goes to its own source")
-        assert operator.sees("→ on alpha: in /etc/hosts: 10.0.0.13 charlie")
+        assert operator.sees("→ on alpha, in /etc/hosts: 10.0.0.13 charlie")
         assert not operator.sees("vmferry can do this"), "it changes no file on a node"
         await operator.press("down", "down")
         await operator.until_sees(f"f {TRANSPORT}")

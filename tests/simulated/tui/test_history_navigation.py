@@ -164,9 +164,9 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
         for _ in operator.controller.health_monitor.assessment.health.urgent:
             await operator.press("n")
         for left, said, name in (
-            ("2 more", "web1 was rebooted: it was down for 5 s", "web1"),
+            ("2 more", "web1 was rebooted and was down for 5 s", "web1"),
             ("1 more", "bravo was lost; 8 guests REBOOTED", "bravo"),
-            ("", "web1 went down with bravo: it was down for 4 min", "web1"),
+            ("", "web1 went down with bravo and stayed down for 4 min", "web1"),
         ):
             await operator.press("n")
             await operator.until_sees(f"Past event; {left} unread" if left else "Last unread event")
@@ -251,7 +251,7 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         await operator.until_sees("What happened")
         said = " ".join(read(operator).replace("│", " ").split())
         assert "web1 can run only on bravo: it is banned from alpha, charlie, delta" in said
-        assert "web1 went down with bravo: it was down for 4 min" in said
+        assert "web1 went down with bravo and stayed down for 4 min" in said
         assert "because it was banned from alpha, charlie and delta (by carl" in said
         assert "c remove its constraints (shows a preview first)" in said
         assert said.index("web1 runs on bravo") < said.index("by carl") < said.index("Scores")

@@ -24,7 +24,7 @@ async def test_what_the_doctor_calls_wrong_stands_beside_the_quorum(journal: Jou
 
 async def test_one_key_leads_to_what_is_worst_and_says_it(journal: Journal) -> None:
     async with at_the_app(troubled("failed"), journal) as operator:
-        await operator.until_sees("✖ web1 is blocked on alpha: migrate_to of web")
+        await operator.until_sees("✖ web1 is blocked on alpha, because migrate_to")
         await operator.press("n")
         await operator.until_sees("Problem 1 of 1")
         assert operator.main.selection.vm == "web1"

@@ -138,7 +138,7 @@ async def test_the_selected_one_says_what_was_seen_where_why_and_the_fix_of_its_
     async with reading(Examination(REPORT, NOON)) as reader:
         assert reader.line("alpha: nothing on port 16509")
         assert reader.line("why: no VM reaches it")
-        assert reader.line("→ on alpha: in /etc/libvirt/libvirtd.conf: listen_tcp = 1")
+        assert reader.line("→ on alpha, in /etc/libvirt/libvirtd.conf: listen_tcp = 1")
         assert reader.line("→ on alpha: dnf install that")
         assert not any("apt-get" in line for line in reader.lines())
         await reader.press("down", "down")
@@ -239,7 +239,7 @@ async def test_what_to_run_oneself_is_in_the_notice_that_covers_it() -> None:
         await reader.press("f")
         said = reader.said()
         assert isinstance(said, DoctorView.Useless)
-        assert "on alpha: in /etc/libvirt/libvirtd.conf: listen_tcp = 1" in said.reason
+        assert "on alpha, in /etc/libvirt/libvirtd.conf: listen_tcp = 1" in said.reason
 
 
 async def test_new_and_gone_are_counted_and_the_new_one_marked() -> None:

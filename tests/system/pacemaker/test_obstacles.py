@@ -94,7 +94,7 @@ IN_GROUP = f'<group id="g">{vm("vm1")}{vm("vm9")}</group>{vm("vm2")}'
     [
         (cib(TWO, constraints=BAN), "never bans it from there"),
         (cib(TWO, constraints=RULE), "never bans it from there"),
-        (cib(TWO, constraints=APART), "apart keeps it apart from vm2, which is there"),
+        (cib(TWO, constraints=APART), "anti-colocated with vm2, which runs there (apart)"),
         (
             cib(TWO, status=transient(FAILED)),
             "its start failed there, and Pacemaker does not try again",
@@ -121,7 +121,7 @@ IN_GROUP = f'<group id="g">{vm("vm1")}{vm("vm9")}</group>{vm("vm2")}'
             ),
             "it needs 4096 of hv_memory, but none is left there",
         ),
-        (cib(TWO, constraints=SETS), "apart keeps it apart from vm2, which is there"),
+        (cib(TWO, constraints=SETS), "anti-colocated with vm2, which runs there (apart)"),
         (
             cib(TWO + vm("vm3"), constraints=BESIDE),
             "beside requires it on the same node as vm3, which is not there",

@@ -79,7 +79,7 @@ def test_the_range_narrows_with_what_is_known():
 @pytest.mark.parametrize(
     ("options", "link", "reason"),
     [
-        ("", None, "its link tells no speed"),
+        ("", None, "the link speed is unknown"),
         ("--copy-storage-all", GiB, "copies its disks"),
         ("--timeout 5", GiB, "may suspend it"),
         ("--timeout=5 --postcopy --timeout-postcopy", GiB, "before its memory is there"),

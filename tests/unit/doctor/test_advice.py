@@ -109,8 +109,8 @@ def test_a_migration_that_would_fail_is_a_reboot_with_the_reason_first() -> None
     verdict = advised(REFUSED_THERE)
     assert (verdict.kind, verdict.reboots) == (REBOOT, ("web1",))
     assert verdict.reasons == (
-        "the migration of web1 would fail: tcp on alpha: qemu+tcp://bravo/system cannot be "
-        "reached: Connection refused; Pacemaker would then stop web1 and start it again",
+        "the migration of web1 would fail (tcp on alpha: qemu+tcp://bravo/system cannot be "
+        "reached: Connection refused); Pacemaker would then stop web1 and start it again",
     )
     assert not verdict.restarts("web1")
 
@@ -119,7 +119,7 @@ def test_on_fail_block_keeps_the_guest_running_where_it_is() -> None:
     verdict = advised(REFUSED_THERE, vms=(guarded("block"),))
     assert (verdict.kind, verdict.reboots) == (VerdictKind.FAILS, ())
     assert verdict.reasons[0].endswith(
-        "; it would then be blocked, and web1 keeps running on alpha"
+        "; it would then be blocked, and web1 would keep running on alpha"
     )
 
 
@@ -151,7 +151,7 @@ def test_what_pacemaker_answers_is_said_and_counted(
 
 def test_every_reason_is_told_and_the_harm_before_the_rest() -> None:
     first, *others = advised(REFUSED_THERE, OTHER_DISK).reasons
-    assert first.startswith("the migration would harm web1: disks: vda: /dev/sdb")
+    assert first.startswith("the migration would harm web1 (disks: vda: /dev/sdb")
     assert "its data is lost" in first
     assert others == [f"also: tcp on alpha: {REFUSED_THERE.seen}"]
 
@@ -187,8 +187,8 @@ def test_what_is_not_on_its_way_changes_no_verdict(finding: Finding) -> None:
     ("to", "arriving", "kind", "said"),
     [
         ("block", "restart", REBOOT, "stop web1 on both nodes"),
-        ("block", "block", VerdictKind.FAILS, "keeps running on bravo"),
-        ("restart", "block", VerdictKind.FAILS, "keeps running on bravo"),
+        ("block", "block", VerdictKind.FAILS, "keep running on bravo"),
+        ("restart", "block", VerdictKind.FAILS, "keep running on bravo"),
     ],
 )
 def test_a_guest_that_has_arrived_hangs_on_the_on_fail_of_migrate_from(

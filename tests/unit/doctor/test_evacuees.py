@@ -83,5 +83,5 @@ async def test_a_node_is_emptied_past_a_target_that_cannot_be_reached() -> None:
     for vm_id in to_bravo - elsewhere:
         fate = now[vm_id].fate(VM_BY_VM)
         assert (fate is Outcome.REBOOT) is (vm_id in plan.interrupted(VM_BY_VM))
-        assert "would fail: ssh on alpha" in (now[vm_id].why or "")
+        assert "would fail (ssh on alpha" in (now[vm_id].why or "")
     assert set(plan.interrupted(VM_BY_VM)) - set(alone.interrupted(VM_BY_VM)) <= to_bravo

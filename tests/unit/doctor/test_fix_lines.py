@@ -17,7 +17,7 @@ def finding(node, *fixes):
 def test_equal_advice_is_given_once_with_all_its_lines():
     findings = [finding(node, Fix(BLOCK, "r0.res"), ADJUST) for node in ("alpha", "bravo")]
     assert list(map(str, fix_lines(Report(()), findings))) == [
-        "on alpha, bravo: in r0.res:",
+        "on alpha, bravo, in r0.res:",
         *BLOCK,
         "on alpha, bravo: drbdadm adjust r0",
     ]

@@ -289,7 +289,7 @@ def test_a_vm_that_needs_more_room_explains_why_another_was_stopped() -> None:
         taken(needing(cib(1010, stopped), 4096), 1010),
     ]
     (grown,) = build_timeline(inputs)
-    assert grown.text == "web needs 4096 of host_memory (before: 1024)"
+    assert grown.text == "web needs 4096 of host_memory (was 1024)"
     assert [each.text for each in grown.effects] == ["app was stopped on bravo in 1 s"]
     assert [each.vm for each in chain_of(build_timeline(inputs), "app")] == ["web", "app"]
 

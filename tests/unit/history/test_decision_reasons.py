@@ -53,7 +53,7 @@ def test_an_instance_of_a_clone_may_run_beside_others() -> None:
 def test_a_vm_leaves_a_node_that_must_be_fenced_for_something_else() -> None:
     fence = Action(ActionKind.FENCE, "alpha", "alpha", reason="db failed there")
     told = reason_of(MOVE, [fence, MOVE], taken(cib(1000, RUNS), 1000))
-    assert told == "alpha: it must be fenced: db failed there"
+    assert told == "alpha: it must be fenced (db failed there)"
 
 
 def test_a_vm_needs_a_resource_in_one_role() -> None:

@@ -22,6 +22,7 @@ from backends.doctor.text import (
 from backends.guest import identify_vm
 from backends.model.errors import VmferryError
 from backends.model.findings import TROUBLE, Finding, Report, State
+from backends.model.text import count_colons
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
@@ -119,7 +120,12 @@ def _show_group(report: Report, alike: Sequence[Finding]) -> None:
     first = alike[0]
     say(f"{first.state.value.upper()}  {first.topic.value}: {first.check}", _TONE[first.state])
     for seen, where in by_what_was_seen(alike).items():
-        say(f"  {', '.join(where)}{': ' if where else ''}{seen}")
+        places = ", ".join(where)
+        if where and count_colons(seen):
+            say(f"  {places}:")
+            say(f"    {seen}")
+        else:
+            say(f"  {places}: {seen}" if where else f"  {seen}")
     if first.why:
         say(f"  why: {first.why}")
     lines, left_out = first_fix_lines(report, alike, _MOST_FIXES)

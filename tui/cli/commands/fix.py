@@ -50,7 +50,7 @@ async def _fix(typed: str, cli: Invocation) -> None:
     if not (plan.intent.edits or plan.obstacle or plan.update.commands or plan.update.obstacle):
         for remark in plan.remaining:
             cli.printer.print_text(remark.text)
-        cli.report_needless(subject, f"{vm} lacks nothing in the configuration")
+        cli.report_needless(subject, f"the configuration of {vm} needs no fix")
         return
 
     def require_fit() -> None:

@@ -16,6 +16,7 @@ from backends.analysis.health.text import step_text
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
+from backends.model.failures import cite
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
@@ -234,7 +235,7 @@ def _operations(cluster: Cluster) -> Iterator[str]:
 
 def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:
     for failure in cluster.failures:
-        reason = f": {failure.reason}" if failure.reason else ""
+        reason = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
         text = f"{failure.task} of {failure.resource} on {failure.node} (rc {failure.rc}){reason}"
         yield error.added_to(text) if (error := errors.get(failure)) else text
         if cluster.vm(failure.resource) is None:

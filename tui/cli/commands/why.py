@@ -21,6 +21,8 @@ from backends.history.why.advice import advisable
 from backends.history.why.explain import explain, recorded_name
 from backends.history.why.placement import explain_placement
 from backends.history.why.text import (
+    decision_text,
+    doubt_text,
     failed_since,
     fixes,
     further_failures,
@@ -31,7 +33,7 @@ from backends.journal.store import Journal
 from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.names import resolve, vm_names
-from backends.model.text import moment_text
+from backends.model.text import moment_text, with_reason
 from backends.model.timeline import Entry
 from backends.operations.rescue.explanation import with_own_abort
 from tui.cli.commands.since import TONE, print_event, print_missing_records
@@ -61,9 +63,10 @@ AFTER_S = 900.0
 )
 @click.argument("subject", metavar="VM|NODE", shell_complete=names_of("vms", "nodes"))
 @click.option("--at", metavar="TIME", help="When it happened, such as 02:13 or -3h.")
+@click.option("--verbose", is_flag=True, help="Also show all scores, and where the records begin.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
 @takes_hosts
-def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
+def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: bool) -> int:
     """Explain the state of VM or NODE, what happened to it, and what would have prevented it.
 
     Explains the most serious event of the last 12 hours, or around TIME with --at. The answers come
@@ -72,7 +75,7 @@ def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
     now = time.time()
     if at is None:
         backend = session.connect(session.prepare())
-        run(_of_now(backend, subject, now - LOOKS_BACK_S, as_json=as_json))
+        run(_of_now(backend, subject, now - LOOKS_BACK_S, as_json=as_json, verbose=verbose))
         return ExitCode.DONE
     then = parse_time(at, now)
     record = session.connect_past(session.prepare())
@@ -82,14 +85,17 @@ def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
         emit(why_document(explanation, record, began))
     else:
         _tell_summary(explanation)
-        _tell_causes(explanation, record, began)
+        print_missing_records(record, began)
+        _tell_causes(explanation)
         if explanation.event is None:
             say(no_events_text(record, began, explanation.subject))
     is_unknown = explanation.event is None and is_out_of_reach(record)
     return ExitCode.NOT_REACHABLE if is_unknown else ExitCode.DONE
 
 
-async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool) -> None:
+async def _of_now(
+    backend: Backend, subject: str, began: float, *, as_json: bool, verbose: bool
+) -> None:
     """Explain the current state, and what happened since `began` if that was recorded. What is
     wrong now comes first, then an outage or a failure that is over."""
     async with backend:
@@ -116,12 +122,14 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
         outage = explanation.outage
         if explanation.failures or (outage is not None and outage.vm == reasons.subject):
             _tell_summary(explanation)
-            _tell_now(reasons)
+            _tell_now(reasons, verbose=verbose)
         else:
-            _tell_now(reasons)
+            _tell_now(reasons, verbose=verbose)
             _tell_summary(explanation)
         if record is not None:
-            _tell_causes(explanation, record, began)
+            oldest = record.files[0].at if record.files and not verbose else began
+            print_missing_records(record, max(began, oldest))
+            _tell_causes(explanation)
         if fixes(explanation):
             await _tell_findings(backend, explanation)
 
@@ -155,13 +163,14 @@ async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
                 say(f"  {line.bullet}{line}", Tone.QUIET)
 
 
-def _tell_now(now: PlacementReasons) -> None:
+def _tell_now(now: PlacementReasons, *, verbose: bool) -> None:
     say(now.text, Tone.STRONG)
     for reason in now.reasons:
         say(f"  {reason}")
     for place in now.places:
-        reasons = f": {'; '.join(place.reasons)}" if place.reasons else ""
-        say(f"  {place.node}  {in_words(place.score)}{reasons}", Tone.QUIET)
+        if verbose or place.reasons:
+            score = f" ({in_words(place.score)})" if verbose else ""
+            say(with_reason(f"  {place.node}{score}", "; ".join(place.reasons)), Tone.QUIET)
 
 
 async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanation:
@@ -185,8 +194,7 @@ def _tell_summary(explanation: Explanation) -> None:
         say(f"still in the way: {remainder_text(each)}", Tone.WARNING)
 
 
-def _tell_causes(explanation: Explanation, record: ClusterHistory, began: float) -> None:
-    print_missing_records(record, began)
+def _tell_causes(explanation: Explanation) -> None:
     if (event := explanation.event) is None:
         return
     depth = 1
@@ -195,16 +203,15 @@ def _tell_causes(explanation: Explanation, record: ClusterHistory, began: float)
         print_event(entry, depth)
     _tell_effects(event, depth + 1)
     if explanation.decision is not None and explanation.decided_at is not None:
-        reason = f": {explanation.decision.reason}" if explanation.decision.reason else ""
         decided = moment_text(explanation.decided_at, time.time())
-        say(f"decided {decided}: {explanation.decision}{reason}", Tone.STRONG)
+        say(f"at {decided} {decision_text(explanation.decision)}", Tone.STRONG)
     for saving in explanation.savings:
         then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
         say(f"it would not have happened {saving.what} ({then})", Tone.GOOD)
     for outage in explanation.others:
         say(f"also: {outage_text(outage)}", Tone.QUIET)
     for doubt in explanation.doubts:
-        say(f"! not known: {doubt}", Tone.WARNING)
+        say(f"! {doubt_text(doubt)}", Tone.WARNING)
 
 
 def _tell_effects(event: Entry, depth: int) -> None:

@@ -137,7 +137,7 @@ def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator
             vm,
             f"a {held.job.lower()} job is running",
             "a migration waits 30 s for it to end, and then fails",
-            f"wait until it has ended: virsh -c qemu:///system domjobinfo {name}",
+            f"wait for it to end; see virsh -c qemu:///system domjobinfo {name}",
         )
     elif held.is_migrating and not _may_be_migrating(context, vm):
         yield _refused(
@@ -151,7 +151,7 @@ def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator
             vm,
             f"a job is under way on a disk: {', '.join(held.block_jobs).lower()}",
             "libvirt refuses to migrate it until that has ended",
-            f"wait until it has ended: virsh -c qemu:///system blockjob {name} DISK --info",
+            f"wait for it to end; see virsh -c qemu:///system blockjob {name} DISK --info",
         )
     elif not (held.external or held.internal):
         yield Finding(Topic.STORAGE, "jobs", State.OK, "no snapshots, no job under way", vm=vm.id)

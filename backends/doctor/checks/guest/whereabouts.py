@@ -45,7 +45,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
 
 def _advise_adoption(domain: str) -> Fix:
     if is_usable_name(domain):
-        return Fix((f"# to change that: vmferry adopt {shlex.quote(domain)}",))
+        return Fix((f"# to change that, run vmferry adopt {shlex.quote(domain)}",))
     return Fix((f"# it needs a simpler name to be adopted: {advise_renaming(domain)}",))
 
 
