@@ -11,6 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from backends.clusters.simulated import SimulatedBackend
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM, Phase
@@ -145,3 +146,12 @@ async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
 def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
     """The unfinished workflows that can be finished here."""
     return find_interrupted(backend, journal).entries
+
+
+def leave_room(backend: SimulatedBackend, **free_bytes: int) -> None:
+    """Shrink these nodes, so that they have this much free memory."""
+    for node in backend.world.cluster().nodes:
+        if node.name in free_bytes:
+            total = (node.memory_used_bytes or 0) + free_bytes[node.name]
+            backend.world.state.hosts[node.name].memory_bytes = total
+    backend.world.advance(2)

@@ -2,24 +2,36 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from textual.widgets.option_list import Option
 
 from backends.analysis.moves.verdict import free_memory_bytes
+from backends.model.errors import VmferryError
 from backends.model.overview import NO_EDITS, Editable, PlanEdits
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import bytes_text
 from backends.operations.core.completion import advise
 from backends.operations.core.proposal import AnyProposal, Context, P, Proposal
-from backends.operations.core.steps import require_vm
+from backends.operations.core.steps import ProgressCallback, require_vm
 from backends.operations.fixes.fit import propose_fit
-from tui.dialogs.content import Confirmation, RowAction, Switch, Then, refused, verdict_line
+from backends.operations.runner import run_proposal
+from tui.dialogs.content import (
+    Confirmation,
+    Replan,
+    RowAction,
+    Switch,
+    Then,
+    Wait,
+    refused,
+    verdict_line,
+)
 from tui.dialogs.proposal import proposal_dialog
 from tui.dialogs.target import TargetDialog
-from tui.session.runner import ActionRunner
+from tui.session.runner import ActionRunner, running_action
 from widgets.base.content import styled
 
 
@@ -61,37 +73,54 @@ class PlanEditor:
             vm = next((each for each in vms if each in proposal.fixable), proposal.fixable[0])
             yield RowAction("f", f"Fix {vm}", partial(self._fix, vm))
 
-    def _leave_out(self, vms: Sequence[str], is_out: bool, replan: Then) -> None:
+    def _leave_out(self, vms: Sequence[str], is_out: bool, replan: Replan) -> None:
         before = self._edits.left_out
         self._edits = PlanEdits(
             before.union(vms) if is_out else before.difference(vms),
             {vm: node for vm, node in self._edits.targets.items() if vm not in vms},
         )
-        replan()
+        replan(None)
 
-    def _ask_target(self, proposal: AnyProposal, vm: str, replan: Then) -> None:
+    def _ask_target(self, proposal: AnyProposal, vm: str, replan: Replan) -> None:
         def choose(node: str | None) -> None:
             targets = {**self._edits.targets, vm: node}
             chosen = {name: target for name, target in targets.items() if target}
             self._edits = PlanEdits(self._edits.left_out - {vm}, chosen)
-            replan()
+            replan(None)
 
         options = partial(_list_targets, proposal, vm)
         self._runner.ui.open(TargetDialog(f"Target of {vm}", options, choose))
 
-    def _fix(self, vm: str, replan: Then) -> None:
-        def fixed() -> None:
-            self._has_fixed = True
-            self._on_fixed()
-            replan()
-
+    def _fix(self, vm: str, replan: Replan) -> None:
         async def make(_variant: int) -> Confirmation:
             if running := self._runner.under_way:
                 return refused(f"vmferry is still {running[0].what}")
             proposal = await propose_fit(replace(self.context, edits=NO_EDITS), vm)
-            return proposal_dialog(proposal, partial(self._runner.start, then=fixed))
+            return proposal_dialog(proposal, lambda confirmed: replan(self._start_fix(confirmed)))
 
         self._runner.propose(f"Fix {vm}", make)
+
+    def _start_fix(self, fix: AnyProposal) -> Wait:
+        """Start the fix, which outlives the dialog. Return a wait that raises its error."""
+        ended, errors = asyncio.Event(), list[VmferryError]()
+
+        async def workflow(report: ProgressCallback) -> None:
+            try:
+                await run_proposal(fix, fix.full_consent, report)
+            except VmferryError as error:
+                errors.append(error)
+                raise
+            finally:
+                ended.set()
+
+        async def wait() -> None:
+            await ended.wait()
+            if errors:
+                raise errors[0]
+
+        self._has_fixed = True
+        self._runner.carry_out(running_action(fix), workflow, self._on_fixed)
+        return wait
 
 
 async def _list_targets(proposal: AnyProposal, name: str) -> list[Option]:

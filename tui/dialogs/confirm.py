@@ -34,6 +34,7 @@ from tui.dialogs.content import (
     Switch,
     Table,
     Then,
+    Wait,
     plain,
     point,
 )
@@ -140,6 +141,7 @@ class ConfirmDialog(Modal[Then]):
         self._read_only = read_only
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
+        self._wait: Wait | None = None
         self._variant = 0
         self._requests = 0
         """How often the operator has asked for another plan."""
@@ -194,6 +196,8 @@ class ConfirmDialog(Modal[Then]):
     @work(group="proposal", exclusive=True, exit_on_error=False)
     async def _make(self) -> None:
         try:
+            if self._wait is not None:
+                await self._wait()
             proposal = await self._propose(self._variant)
         except VmferryError as error:
             self.post_message(self.Failed(error))
@@ -456,9 +460,8 @@ class ConfirmDialog(Modal[Then]):
         self._switches()[number].turn()
         self._make_another()
 
-    def _make_another(self) -> None:
-        if not self.is_attached:  # a fix may end after the dialog was closed
-            return
+    def _make_another(self, wait: Wait | None = None) -> None:
+        self._wait = wait or self._wait
         self._is_outdated, self._pending = True, None
         self._requests += 1
         self._show_edits()

@@ -66,6 +66,9 @@ MEANINGS = {
 """Glyph, tone and sentence of each verdict. The board uses the same glyphs."""
 
 Then = Callable[[], object]
+Wait = Callable[[], Awaitable[None]]
+Replan = Callable[[Wait | None], None]
+"""Plans again, at once or after a wait. If the wait raises an error, the dialog shows that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,8 +106,8 @@ class RowAction:
 
     key: str
     label: str
-    act: Callable[[Then], None] | None
-    """Is given the function that plans again. `None` if it does not suit the selection."""
+    act: Callable[[Replan], None] | None
+    """`None` if it does not suit the selection."""
 
 
 @dataclass(frozen=True, slots=True)

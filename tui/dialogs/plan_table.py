@@ -74,11 +74,10 @@ class PlanTable(Widget):
         lines = self._lay_out(self.size.width)
         own = [y for y, (place, _) in enumerate(lines) if self._has_cursor(place)]
         y = 0 if not own else own[-1] + 1 if by > 0 else own[0] - 1
-        view = self.query_ancestor(VerticalScroll).region
-        top, bottom = view.y - self.region.y, view.bottom - self.region.y
+        top = self.query_ancestor(VerticalScroll).region.y - self.region.y
         if not 0 <= y < len(lines) or top >= len(lines):
             return False
-        self._select(lines[y if top - 1 <= y <= bottom else max(0, top)][0])
+        self._select(lines[y if y >= top - 1 else top][0])
         return True
 
     def fold(self, *, is_open: bool) -> None:

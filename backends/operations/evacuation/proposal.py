@@ -186,7 +186,7 @@ def _list_rows(
         source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
         row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
         if outcome is Outcome.STAY:
-            yield replace(row, fate=Fate.STAYS, target=None)
+            yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
         elif is_whole:
             yield row
         else:

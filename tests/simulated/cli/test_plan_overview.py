@@ -1,0 +1,55 @@
+"""Plans for several VMs on the command line: their length, and the consent to overfill a node."""
+
+from __future__ import annotations
+
+import pytest
+
+from support.cli.scene import calm, on
+from support.workflow_helpers import leave_room, written
+
+
+def crowded():
+    """Return a cluster that has room for only one of the VMs on charlie."""
+    backend = calm()
+    smallest = min(backend.world.guest(vm).memory_bytes for vm in on(backend, "charlie"))
+    leave_room(backend, alpha=0, bravo=smallest)
+    return backend
+
+
+@pytest.mark.parametrize("command", ["evacuate", "rolling-reboot"])
+def test_a_dry_run_has_xml_only_if_it_is_verbose(vmferry, command):
+    short = vmferry(command, "charlie", "--dry-run", on=calm()).out
+    assert "<" not in short and len(short.splitlines()) < 24
+    assert "<diff" in vmferry(command, "charlie", "--dry-run", "--verbose", on=calm()).out
+
+
+@pytest.mark.parametrize("options", [[], ["--allow-reboot"]])
+def test_yes_moves_only_the_vms_that_fit(vmferry, options):
+    backend = crowded()
+    before = on(backend, "charlie")
+    ended = vmferry("evacuate", "charlie", "--yes", *options, on=backend)
+    assert ended.code == 1 and "not fit" in ended.err and "--allow-overfill" in ended.err
+    assert len(on(backend, "charlie")) == len(before) - 1
+
+
+def test_allow_overfill_moves_all_vms(vmferry):
+    ended = vmferry("evacuate", "charlie", "--yes", "--allow-overfill", on=crowded())
+    assert ended.code == 0 and "OVERFILLS" in ended.err, ended.err
+
+
+def test_yes_does_not_cover_a_standby_that_overfills(vmferry):
+    backend = crowded()
+    ended = vmferry("evacuate", "charlie", "--standby", "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, []) and "--allow-overfill" in ended.err
+
+
+@pytest.mark.parametrize(("word", "code"), [("OVERFILL", 0), ("y", 1)])
+def test_a_terminal_asks_for_the_word(vmferry, monkeypatch, word, code):
+    answers = ["y", word]
+
+    async def ask(_question):
+        return answers.pop(0)
+
+    monkeypatch.setattr("tui.cli.runner.consent.can_ask", lambda: True)
+    monkeypatch.setattr("tui.cli.runner.consent.ask", ask)
+    assert vmferry("evacuate", "charlie", on=crowded()).code == code

@@ -1,0 +1,111 @@
+"""The dialog of a plan for several VMs: what it shows first, and how it is edited."""
+
+from __future__ import annotations
+
+from backends.model.errors import WorkflowFailed
+from backends.model.overview import Fate, Memory, Overview, Row
+from backends.model.replace import replace
+from backends.operations.move.proposal import propose_move
+from support.app_operator import STRIDE_S, Operator, at_the_app
+from support.app_scene import boots, confirm, until_arrived, vm_of, writes
+from tui.dialogs.proposal import proposal_dialog
+
+SMALL = (80, 24)
+
+
+async def evacuate_node_of(operator: Operator, vm: str) -> str:
+    node = vm_of(operator, vm).node
+    operator.board.select(None, node)
+    await operator.press("e")
+    await until_planned(operator, "Leave out")
+    return node
+
+
+async def until_planned(operator: Operator, text: str) -> None:
+    await operator.until(lambda: operator.sees(text) and not operator.sees("Planning again"), text)
+
+
+async def click(operator: Operator, text: str) -> None:
+    await operator.pilot.pause()
+    await operator.pilot.click(offset=operator.at(text))
+
+
+async def test_harm_among_300_vms_is_on_the_first_screen(backend, journal):
+    rows = [Row(f"vm-{n:03}", [*Fate][n % len(Fate)], "alpha", "bravo", "why") for n in range(299)]
+    rows = [replace(row, fate=Fate.STOPS) if row.fate is Fate.RESTARTS else row for row in rows]
+    rows.append(Row("zebra", Fate.RESTARTS, "alpha", "bravo"))
+    memory = tuple(Memory(f"node-{n}", 100, 14, n) for n in range(16))
+    async with at_the_app(backend, journal, SMALL) as operator:
+        runner = operator.controller.runner
+
+        async def make(_variant):
+            proposal = await propose_move(runner.context, ["web1", "legacy-erp"], "bravo")
+            overview = Overview(tuple(rows), memory=memory)
+            return proposal_dialog(replace(proposal, overview=overview), print)
+
+        runner.propose("Plan", make)
+        for text in ("OVERFILLS node-15", "60 VMs stop", "restarts  zebra", "30 VMs do not fit"):
+            await operator.until_sees(text)
+        await operator.press("right", *["down"] * 17)
+        await operator.until_sees("vm-080  alpha → bravo")
+
+
+async def test_ctrl_f_fixes_and_replans_while_a_word_is_asked_for(backend, journal):
+    async with at_the_app(backend, journal, SMALL) as operator:
+        before = boots(operator)
+        node = await evacuate_node_of(operator, "legacy-erp")
+        await operator.press("f")
+        assert operator.sees("Move the others"), "a stray letter shows no other plan"
+        await operator.press("ctrl+f")
+        await operator.until_sees("allow-migrate=true")
+        assert not writes(operator)
+        await confirm(operator)
+        await until_planned(operator, " x Leave out")
+        await confirm(operator)
+        await operator.until_sees(f"{node} is in standby and empty", step_s=STRIDE_S)
+        assert boots(operator) == before
+
+
+async def test_a_single_move_offers_the_fix_and_shows_its_failure(backend, journal, monkeypatch):
+    async def fail(*_):
+        raise WorkflowFailed("the CIB is locked")
+
+    monkeypatch.setattr("tui.actions.plan_editor.run_proposal", fail)
+    async with at_the_app(backend, journal, SMALL) as operator:
+        operator.controller.move_action.dropped(("legacy-erp",), "bravo")
+        await operator.until_sees("^f Fix legacy-erp")
+        await click(operator, "^f Fix")
+        await operator.until_sees("allow-migrate=true")
+        await confirm(operator)
+        await operator.until_sees("Close")
+        assert operator.sees("the CIB is locked")
+
+
+async def test_the_mouse_leaves_one_vm_out_and_sends_another_elsewhere(backend, journal):
+    async with at_the_app(backend, journal, SMALL) as operator:
+        before = boots(operator)
+        operator.controller.move_action.dropped(("legacy-erp", "web1"), "bravo")
+        await until_planned(operator, "Type REBOOT")
+        await click(operator, "web1  alpha → bravo")
+        await click(operator, "Target")
+        await operator.until_sees("free now")
+        line = next(each for each in operator.lines() if "charlie" in each and "free now" in each)
+        await click(operator, line[line.index("charlie") :])
+        await until_planned(operator, "web1  alpha → charlie")
+        await click(operator, "legacy-erp  alpha → bravo")
+        await click(operator, "Leave out")
+        await until_planned(operator, "1 VM is left out")
+        await confirm(operator)
+        await until_arrived(operator, ["web1"], "charlie")
+        assert (vm_of(operator, "legacy-erp").node, boots(operator)) == ("alpha", before)
+
+
+async def test_keys_leave_a_vm_out_of_an_evacuation_and_include_it_again(backend, journal):
+    async with at_the_app(backend, journal, SMALL) as operator:
+        await evacuate_node_of(operator, "legacy-erp")
+        await operator.press("down", "down", "ctrl+x")
+        await until_planned(operator, "1 VM is left out")
+        assert operator.sees("not put into standby") and not operator.sees("REBOOT")
+        await operator.press("x")
+        await until_planned(operator, "REBOOT")
+        assert not writes(operator)
