@@ -71,6 +71,7 @@ async def safe_path(
             run,
             unchecked=unchecked,
             safeguards=Safeguards() if proposal.in_turns else proposal.safeguards,
+            overcommitted=[a.resource for a in proposal.actions if a.target in consent.overfilled],
             adopted=adopted,
             bans=proposal.bans,
             losses=consent.losses,

@@ -11,8 +11,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from backends.clusters.simulated import SimulatedBackend
 from backends.backend import Backend
+from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError

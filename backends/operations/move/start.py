@@ -54,7 +54,8 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> Non
         stoppable=[vm for entry in run.entries for vm in entry.intent.confirmed],
         expected_to_fail={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
         overcommitted=[
-            vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms
+            *run.overcommitted,
+            *(vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms),
         ],
     )
     for vm, node in targets.items():
