@@ -1,7 +1,7 @@
 """Recognizes the bad events that an operator has asked for. Nobody is notified of them.
 
-A rolling reboot marks its nodes in the cluster, so every vmferry knows of it. Fence tests and
-confirmed reboots of guests are known from this user's journal only.
+A rolling reboot and a shutdown mark their nodes in the cluster, so every vmferry knows of them.
+Fence tests and confirmed reboots of guests are known from this user's journal only.
 """
 
 from __future__ import annotations
@@ -27,6 +27,9 @@ def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
         stopped = {vm for each in _current(cluster, journal) for vm in each.consented}
         return event.cause is None and event.vm in stopped
     node = cluster.node(event.node or "")
+    is_offline = event.kind == "node" and node is not None and node.state is NodeState.OFFLINE
+    if is_offline and any(each.node == event.node for each in cluster.shutdown.nodes):
+        return True
     if node is None or not node.standby or any(node.name in vm.nodes for vm in cluster.vms):
         return False
     if event.kind == "node" and node.rolling_reboot and node.state is NodeState.OFFLINE:

@@ -68,6 +68,8 @@ OPTIONS = {
         *("--json", "--yes", "--allow-reboot", "--dry-run", "--reboot", "--no-reboot"),
         *("--pause", "--restart", "--shut-down", "--continue", "--end"),
     ),
+    "shutdown-cluster": ("--json", "--yes", "--until", "--poweroff-command", "--storage-prepared"),
+    "start-cluster": ("--json", "--yes", "--at-once", "--wait", "--without"),
     "fence-test": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "start": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "stop": ("--json", "--yes", "--allow-reboot", "--dry-run", "--power-off"),

@@ -57,6 +57,8 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
             return Limit.FROZEN_MIGRATION
         if guest.maintenance and goal is has_booted:
             return Limit.NEW_WEAKNESS
+        if guest.maintenance and trial.operation.needs_all_vms:
+            return Reason.BARE_COMMAND_FAILS
     for start in (outset, *trial.after_strikes):
         stages = _play_bare_commands(trial, start)
         harmed = {harm.vm for each in stages for harm in each.harms}

@@ -36,6 +36,8 @@ class Operation:
     """What continues it, if not any command that changes the cluster."""
     bare: tuple[str, ...] = ()
     """Pacemaker's own commands for the same goal. If they fail or do harm, vmferry may refuse."""
+    needs_all_vms: bool = False
+    """Whether Pacemaker has to start or stop every VM, so that none may be in maintenance mode."""
 
 
 def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
@@ -201,9 +203,17 @@ _RESOURCE = r"^(?!.*(vmferry-|name=maintenance)).*\b{vm}\b"
 _MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE)
 _SHUT_DOWN, _MARKS = "shutdown-cluster --allow-reboot", f"{_ROLE}|name=vmferry-shutdown"
 _POWER_OFF = f"{_SHUT_DOWN} --until nodes"
-_SHUTDOWN = Operation(_SHUT_DOWN, _is_shut_down, _MARKS, _with_storage, goes_on=_SHUT_DOWN)
+_SHUTDOWN = Operation(
+    _SHUT_DOWN, _is_shut_down, _MARKS, _with_storage, goes_on=_SHUT_DOWN, needs_all_vms=True
+)
 _CLUSTER_START = Operation(
-    "start-cluster", _is_started, _MARKS, _with_storage, _SHUT_DOWN, "start-cluster"
+    "start-cluster",
+    _is_started,
+    _MARKS,
+    _with_storage,
+    _SHUT_DOWN,
+    "start-cluster",
+    needs_all_vms=True,
 )
 _LISTED = {
     "migrate": _MIGRATION,

@@ -13,7 +13,9 @@ from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.probes import config_file
 from backends.clusters.simulated.state import Stage
 from backends.clusters.simulated.world import TICK_S
+from backends.doctor.checks.storage import sanlock
 from backends.model.plan import ActionKind
+from backends.operations.power.obstacles import survey_nodes
 from backends.operations.power.readiness import plan_batches
 from simulation import clusters
 from simulation.processes import Operator, Process, own_machines
@@ -201,6 +203,35 @@ async def test_vm_waits_for_its_file_and_a_repeated_start_finishes(site):
     assert "did not start app1 (web1 has to start first)" in ended.last_line
     assert site.places().keys() == {"db", "web2"}
     del tells["missing files"]
+    await site.vmferry("start-cluster --yes")
+    assert (site.places(), list_settings(site.state)) == before
+
+
+@pytest.mark.parametrize("is_ordered", [False, True])
+@on_site
+async def test_file_system_stops_only_if_sanlock_leaves_it_first(site, is_ordered):
+    order = '<rsc_order id="o" first="fs" then="lock"/>' * is_ordered
+    cib = f"""<cib><configuration><resources>
+      <primitive id="lock" class="systemd" type="libvirt-sanlock"/>
+      <primitive id="fs" class="ocf" provider="heartbeat" type="Filesystem">
+        <instance_attributes id="i"><nvpair id="d" name="directory" value="/vm"/>
+        </instance_attributes>
+      </primitive></resources><constraints>{order}</constraints></configuration></cib>"""
+    site.state.hosts["bravo"].tells[sanlock.STATUS.name] = "s space:2:/vm/leases/space:0\n"
+    async with Connection(site) as backend:
+        backend.configuration = lambda: asyncio.sleep(0, cib.encode())
+        assert bool((await survey_nodes(backend)).leases) != is_ordered
+
+
+@on_site
+async def test_vm_that_waits_for_room_does_not_start_when_the_others_stop(site):
+    spare = site.world.guest("spare")
+    spare.cannot_start_on = frozenset(site.state.hosts) - {site.places()["db"]}
+    spare.apart_from = "db"
+    clusters.by_hand(site.world, "crm_resource -r spare -m -d target-role")
+    before = site.places(), list_settings(site.state)
+    await site.vmferry("shutdown-cluster --yes")
+    assert site.kinds == {ActionKind.STOP}
     await site.vmferry("start-cluster --yes")
     assert (site.places(), list_settings(site.state)) == before
 

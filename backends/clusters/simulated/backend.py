@@ -302,8 +302,10 @@ class _Writer(Writer):
             if host is None or not host.alive:
                 raise Unreachable("no route to host", where=node, fix="is the node running?")
             answer = backend.world.execute(command.argv, node, stdin=command.stdin)
-            while command.argv[:2] == ("systemctl", "stop") and host.shutting_down:
-                await backend.pause(TICK_S)
+            if command.argv[:2] == ("systemctl", "stop"):  # it waits until the unit has stopped
+                async for _ in backend.states():
+                    if not host.shutting_down:
+                        break
             recorder.exit_status = answer.exit_status
             recorder.stdin, recorder.stdout, recorder.stderr = b"", answer.stdout, answer.stderr
         if answer.exit_status != 0:

@@ -15,17 +15,19 @@ from contextlib import suppress
 from backends.backend import Backend
 from backends.model import commands
 from backends.model.cluster import Cluster, NodeKind
-from backends.model.errors import TimedOut, Unreachable, VmferryError, join_errors
+from backends.model.errors import CommandFailed, TimedOut, Unreachable, VmferryError, join_errors
 from backends.model.plan import Command
 from backends.model.shutdown import NodeMark
 from backends.model.text import some_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Stage
-from backends.operations.reboot.boot_id import GOES_DOWN_WITHIN_S, boot_id, boot_ids
+from backends.operations.reboot.boot_id import boot_id, boot_ids
 
 Round = list[Command]
 """Commands that are sent at the same time, each to another node."""
 _UNITS_WITHIN_S = 600.0
+_OFF_WITHIN_S = 120.0
+"""Short, because the last node waits for the others, perhaps on battery."""
 _ASK_EVERY_S = 2.0
 
 
@@ -102,17 +104,28 @@ async def order_nodes(backend: Backend, names: Sequence[str]) -> tuple[list[list
 
 async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -> str | None:
     """Power the node off, and return what went wrong. `waits`: until it no longer answers."""
+    is_accepted = False
+
+    async def send() -> None:
+        nonlocal is_accepted
+        with suppress(Unreachable, TimedOut):  # the connection may end with the node
+            await run.on_node(commands.power_off_node(node, words), Stage.CHANGING)
+            is_accepted = True
 
     async def find_missing() -> list[str]:
-        return [f"{node} to power off"] if await boot_id(run.backend, node) else []
+        if await boot_id(run.backend, node) is None:
+            return []
+        if not is_accepted:
+            with suppress(CommandFailed):  # the first command may have arrived after all
+                await send()
+        return [f"{node} to power off"]
 
     try:
-        with suppress(Unreachable, TimedOut):  # the connection ends with the node
-            await run.on_node(commands.power_off_node(node, words), Stage.CHANGING)
+        await send()
+        if waits and await wait_for(run, find_missing, run.backend.limit_s(_OFF_WITHIN_S)):
+            return f"{node} still answers after the command to power off"
     except VmferryError as error:
         return error.text
-    if waits and await wait_for(run, find_missing, GOES_DOWN_WITHIN_S):
-        return f"{node} still answers after the command to power off"
     return None
 
 

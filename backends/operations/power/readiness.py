@@ -50,9 +50,10 @@ def list_expected_nodes(cluster: Cluster) -> list[str]:
 
 
 def list_outside(cluster: Cluster, names: Collection[str]) -> list[str]:
-    """Return those of these nodes that are not known to be in the cluster."""
+    """Return those of these nodes that are not known to stay in the cluster."""
     is_silent = cluster.stale_pacemaker() is not None
-    return [n.name for n in cluster.nodes if n.name in names and (is_silent or n.state in LOST)]
+    asked = (each for each in cluster.nodes if each.name in names)
+    return [each.name for each in asked if is_silent or each.state in LOST or each.shutting_down]
 
 
 def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:

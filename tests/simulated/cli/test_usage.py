@@ -52,6 +52,7 @@ COMMANDS = [
     *("fix", "adopt", "release", "balance", "failback"),
     *("ban", "prefer", "confirm-fencing", "undo"),
     *("move", "console", "demo", "completion"),
+    *("shutdown-cluster", "start-cluster"),
 ]
 NOT_YET = ["record", "replay"]
 

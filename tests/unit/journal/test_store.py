@@ -390,7 +390,7 @@ def test_names_on_disk_stay() -> None:
     assert fields(Closed) == ["at", "outcome", "end"]
     assert fields(Fingerprint) == ["nodes", "operations"]
     assert {*KINDS} == {
-        *("fit", "adopt", "release"),
+        *("fit", "adopt", "release", "shutdown-cluster", "start-cluster"),
         "rolling reboot",
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),
