@@ -194,7 +194,7 @@ def _on_fail_text(vm: VM, action: Action, bad: tuple[Finding, ...]) -> str:
         case "block":
             return f"it would then be blocked, and {name} would keep running on {node}"
         case "ignore" if not arrives:
-            return f"Pacemaker would then stop {name} on {node} all the same"
+            return f"Pacemaker would then stop {name} on {node} anyway"
         case "fence":
             return f"{node} would then be fenced, with all its guests"
         case "standby":

@@ -257,7 +257,7 @@ def _disproven(backend: Backend, entry: JournalEntry, node: str, what: str) -> W
         where=node,
         fix=(
             f"if {node} fails, its VMs are not started elsewhere, or run twice: repair the device. "
-            f"Pacemaker may have stopped on {node}: start it there"
+            f"Pacemaker may have stopped on {node}, so start it there"
         ),
     )
 

@@ -44,7 +44,7 @@ _BEGINS_S = 30.0
 
 def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line, ...]:
     if migration is not None and migration.phase is Phase.COPYING:
-        text = "allow more downtime: then the copy may still end in time"
+        text = "allow more downtime, so that the migration may finish in time"
         return (plain(""), point(text, Tone.MUTED, "D"))
     if vm.constraints and "remove its constraint" in reason:
         return (plain(""), point("press c to remove the constraint", Tone.MUTED, "c"))

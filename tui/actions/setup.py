@@ -40,7 +40,7 @@ _FIX = ActionSpec(
 )
 _ADOPT = ActionSpec("adopt", "Adopt", "Put the domain under Pacemaker (import)", Scope.DOMAIN, "I")
 _RELEASE = ActionSpec(
-    "release", "Release", "Take the VM out of Pacemaker; its guest runs on", Scope.VM
+    "release", "Release", "Take the VM out of Pacemaker; it keeps running", Scope.VM
 )
 SETUPS = (
     Setup(_FIX, propose_fit),

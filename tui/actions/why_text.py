@@ -65,7 +65,7 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
     if cluster.migration(subject) is not None:
         abort = Step("abort the migration without restarting the guest", key=ABORT.key)
         ways = "allow a longer pause" if vm.maintenance else "guard it, or allow a longer pause"
-        return (abort, Step(f"{ways}, so that the copy can finish", key=DOWNTIME.key))
+        return (abort, Step(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
     return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
 

@@ -98,7 +98,7 @@ class Group(Command, click.Group):
             return board.name, board, args
         if args[0] in NOT_YET:
             raise click.UsageError(
-                f"this version has no command {args[0]!r} (if it is a host: --host {args[0]})",
+                f"this version has no command {args[0]!r} (for a host, use --host {args[0]})",
                 ctx,
             )
         words = list(takewhile(lambda word: not word.startswith("-"), args))
@@ -108,7 +108,7 @@ class Group(Command, click.Group):
             if word in COMMANDS:
                 raise click.UsageError(
                     f"{word!r} is a command and comes first: vmferry {word} … "
-                    f"(if it is a host: --host {word})",
+                    f"(for a host, use --host {word})",
                     ctx,
                 )
             self._refuse_misspelt(ctx, word, [*args[:position], *args[position + 1 :]])

@@ -13,7 +13,9 @@ GOES_ON = (
     "Running migrations continue. Queued moves are not started. "
     "vmferry cleans up at its next start."
 )
-_PREVENT = "To prevent the reboot, stay and press D to finish or guard the copy, or a to abort it."
+_PREVENT = (
+    "To prevent the reboot, stay and press D to finish or guard the migration, or a to abort it."
+)
 
 
 def reasons_to_stay(controller: Controller) -> list[Content]:

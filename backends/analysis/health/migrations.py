@@ -63,7 +63,7 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
 def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
     if (barred := unprotected(cluster, vm)) is None:
         abort = shlex.join(("vmferry", "abort", vm.id))
-        yield Step("abort the migration, and the guest keeps running", abort, "a")
+        yield Step("abort the migration without restarting the guest", abort, "a")
         return
     pause_ms = needed_downtime_ms(migration) or LONGEST_DOWNTIME_MS
     allow = commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)

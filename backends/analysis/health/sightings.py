@@ -58,7 +58,7 @@ def describe_sighting(vm: VM) -> str:
 def step_for_sighting(cluster: Cluster, vm: VM) -> Step:
     refresh = f"vmferry refresh {vm.id}"
     if len(vm.found_on) > 1:
-        end = "end the copy that is not in use with `virsh destroy`"
+        end = "end the instance that is not in use with `virsh destroy`"
         return Step(f"{end}, then let Pacemaker find it", refresh)
     if _has_arrived(vm) and vm.state is VMState.BLOCKED:
         return Step("recover it there", f"vmferry abort {vm.id}", "a")

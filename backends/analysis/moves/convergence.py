@@ -137,7 +137,7 @@ def _spare_s(vm: VM, migration: Migration) -> float | None:
 
 def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
     """Return why the copy was given up, and what would let it finish."""
-    what = f"the copy of {migration.vm} was aborted after {span_text(migration.elapsed_s)}"
+    what = f"the migration of {migration.vm} was aborted after {span_text(migration.elapsed_s)}"
     target, doctor = migration.target, f"see `vmferry doctor --vm {migration.vm}`"
     if migration.preparation is Preparation.OPENING_DISKS:
         return (

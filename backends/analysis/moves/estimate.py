@@ -58,7 +58,7 @@ _UNPREDICTABLE = {
     "--copy-storage": "copies its disks as well, within the timeout of migrate_to",
     "--postcopy-after-precopy": "lets it run on the target before its memory is there",
     "--timeout-postcopy": "may let it run on the target before its memory is there",
-    "--timeout": "may suspend it for the rest of the copy",
+    "--timeout": "may suspend it until the migration ends",
 }
 """Options of `virsh migrate`. The last two matter only if the copy may last that long."""
 

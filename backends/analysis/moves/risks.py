@@ -57,7 +57,7 @@ def failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
         restarts = f"which restarts all guests {there}{guests} and the migrated one"
         found[f"Pacemaker {verb} {node}, {restarts}"] = names
     for answer, names in found.items():
-        yield f"if the stop of {any_of(names)} on its source fails after the copy, {answer}"
+        yield f"if the stop of {any_of(names)} on its source fails after the migration, {answer}"
 
 
 _RESTARTS = "Pacemaker restarts the guest"

@@ -142,7 +142,7 @@ async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
                 raise Refused(f"Pacemaker would {action}")
 
     if (await read_removal(run.backend, name)).has_begun:
-        raise Refused("an earlier run had begun to take it back")
+        raise Refused("an earlier run had begun to revert it")
     run.say(Stage.PROBING, f"waiting until Pacemaker has probed for {name}")
     if not await run.until(partial(_is_probed, name), within_s=PROBED_WITHIN_S, idle=True):
         raise Refused("Pacemaker has not probed for it on every node")
@@ -166,7 +166,7 @@ async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:
         await run.change(lambda _: edits, Stage.RELEASING)
         await finish_removal(run, name)
     except VmferryError as error:
-        what = f"{intent.domain} was not adopted: {why}; its resource may be left: {error.text}"
+        what = f"{intent.domain} was not adopted: {why}; its resource may be left ({error.text})"
         raise WorkflowFailed(what, fix=f"`vmferry release {name}` removes it") from error
     await _close_unadopted(run, intent)
 

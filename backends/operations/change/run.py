@@ -252,7 +252,7 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
             run.entry.close("not proven")
             raise WorkflowFailed(
                 f"{name} could not be started on {all_of(nodes)}, and Pacemaker tries no more",
-                fix=f"mend that error; then `vmferry cleanup {name}` lets it try again",
+                fix=f"fix that error; then `vmferry cleanup {name}` lets it try again",
             )
 
 

@@ -122,7 +122,7 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
             )
             return replace(draft, refusal=refusal, commands=(), main_commands=())
     warnings = (
-        f"without a login to {node}, vmferry cannot show, tune or abort a copy from there"
+        f"without a login to {node}, vmferry cannot show, tune or abort a migration from there"
         for node in denials
     )
     return replace(draft, warnings=(*draft.warnings, *warnings))
@@ -168,7 +168,7 @@ def _adopt(draft: Proposal[P]) -> Proposal[P]:
     adopted = tuple(dict.fromkeys((*draft.adopted, *found)))
     remarks = (
         Remark(
-            f"takes back what {each.by} left on {each.resource} at {each.since}: "
+            f"reverts what {each.by} left on {each.resource} at {each.since}: "
             f"{describe_settings(replace(each, prefers=None))}"
         )
         for each in adopted

@@ -54,4 +54,4 @@ class SignOfLife:
         try:
             await self._backend.show_life(self.run, is_running=is_running)
         except VmferryError as error:
-            logging.warning("no sign of life for %s: %s", self.run, error)
+            logging.warning("no heartbeat for %s: %s", self.run, error)

@@ -26,7 +26,7 @@ def why_reserved(node: Node) -> str | None:
         return None
     return (
         f"{node.name} is part of the rolling reboot of {node.rolling_reboot}. If that is over, "
-        f"remove its mark: {unmark_for_reboot(node.name)}"
+        f"remove its mark with {unmark_for_reboot(node.name)}"
     )
 
 

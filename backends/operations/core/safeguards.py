@@ -43,7 +43,7 @@ from backends.operations.core.turns import Companions, describe_risks, find_comp
 
 _MOST_FORECASTS = 3
 _OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which slows the guest down until the copy catches up",
+    AUTO_CONVERGE: "auto-converge, which throttles the guest until the migration can finish",
     PARALLEL: "parallel streams",
 }
 
@@ -327,7 +327,7 @@ def list_holds(
     Pacemaker has to act on, which cannot be held."""
     holds: dict[str, Command] = {}
     for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
-        why = f", so that a failed copy of {safeguard.vm} does not stop it"
+        why = f", so that a failed migration of {safeguard.vm} does not stop it"
         for name in safeguard.dependents if safeguard.protect else ():
             if needs_block(cluster, name) or cluster.migration(name) is not None:
                 continue  # a hold would keep its own migration from being recovered, or from ending

@@ -110,7 +110,7 @@ async def _judge_shutdown(context: Context, node: str) -> Shutdown:
 
 def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
     reasons = "; ".join((*shutdown.objections, *shutdown.waits))
-    return f"do not reboot {node}, or switch it off: {reasons}" if reasons else None
+    return f"do not reboot {node} or power it off, because {reasons}" if reasons else None
 
 
 def _draft(

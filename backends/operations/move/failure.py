@@ -52,7 +52,7 @@ def failed_move(
             what = f"{end.value}: {now}, and was not restarted"
             fix = "check who else is moving it"
         case MoveOutcome.ENDANGERED if beside:
-            what = f"the copy of {some_of(beside)} failed beside it: {now}, and was not restarted"
+            what = f"the migration of {some_of(beside)} failed: {now}, and was not restarted"
             fix = f"`vmferry why {beside[0]}` shows the cause"
         case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
             what = f"{end.value}: {now}, and was not restarted"

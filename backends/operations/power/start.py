@@ -189,7 +189,7 @@ class _Start:
             fix = "resolve that, or use `vmferry start VM`" if left else "see `vmferry status`"
             raise WorkflowFailed("; ".join(failures), fix=fix)
         away = [vm.id for vm in run.cluster.vms if homes.get(vm.id, vm.node) != vm.node]
-        moved = f" ({some_of(away)} on another node than before)" if away else ""
+        moved = f" ({some_of(away)} on a different node)" if away else ""
         run.say(Stage.DONE, f"the cluster is running again with {edits.count_vms(homes)}{moved}")
 
     async def _start_nodes(self) -> None:

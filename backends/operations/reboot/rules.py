@@ -124,7 +124,7 @@ def _objections(cluster: Cluster, name: str, mark: str, standby: Collection[str]
         if node.rolling_reboot not in (None, mark):
             yield (
                 f"another rolling reboot is under way: {node.rolling_reboot} ({node.name}). If "
-                f"that is over, remove its mark: {build_commands.unmark_for_reboot(node.name)}"
+                f"that is over, remove its mark with {build_commands.unmark_for_reboot(node.name)}"
             )
     for node in cluster.nodes:
         in_service = node.can_host or (node.name in standby and node.state is NodeState.STANDBY)
@@ -148,7 +148,7 @@ def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None
     for each in plan.vms:
         fate = each.fate(WAY)
         if fate is Outcome.STAY:
-            return f"{each.vm} stays there: {each.why}"
+            return f"{each.vm} stays there ({each.why})"
         if fate is not Outcome.LIVE and each.vm not in restarted:
             return f"{each.vm} cannot migrate live: {each.why}"
     for load in plan.loads(WAY):

@@ -221,7 +221,7 @@ class Pilot:
         self._note(is_given_up=True)
         # The failure makes Pacemaker plan anew, which may endanger any other copy.
         self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
-        what, fix = f"the copy of {self.vm} was aborted, since", None
+        what, fix = f"the migration of {self.vm} was aborted, since", None
         if cause is AbortCause.STALE_REPLICA:
             what, fix = f"{what} {copy.stale_replica}", "repair DRBD: see `vmferry doctor`"
         elif cause is AbortCause.TARGET_LOST:

@@ -220,7 +220,7 @@ def _old_records(run: Run) -> list[Record]:
 async def _finish(run: Run, _: SupervisionIntent) -> None:
     async with _steer(run):
         pass
-    run.say(Stage.DONE, "the settings for the migrations have been taken back")
+    run.say(Stage.DONE, "the settings for the migrations have been reverted")
 
 
 def _describe(intent: SupervisionIntent) -> str:

@@ -82,7 +82,7 @@ async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, 
     assert warned_of({"warnings": proposal.warnings}, "web1") == {"dns1"}
     backend.world.state.hosts["alpha"].bandwidth_bytes_per_s = 1 << 17
     error = await failure_of(confirm(proposal, lambda _: None))
-    assert "the copy of web1 was aborted" in str(error)
+    assert "the migration of web1 was aborted" in str(error)
 
 
 async def test_a_restart_that_the_plan_warned_of_is_reported_as_such(journal):
@@ -103,7 +103,7 @@ async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):
         backend.world.guest("web1").dirty_rate_bytes_per_s = 1e12
         backend.world.guest("web1").migration_speed_bytes_per_s = 1 << 20
         evacuation = carry_out(evacuate, backend, "alpha", EvacuationWay.STANDBY, journal)
-        assert "the copy of web1 was aborted" in str(await failure_of(evacuation))
+        assert "the migration of web1 was aborted" in str(await failure_of(evacuation))
         assert rebooted(backend, before).isdisjoint(PAIR)
 
 

@@ -74,7 +74,7 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
 
 def _left_of_queue(node: str, _last: Progress) -> str:
     return (
-        f"detached: running migrations to {node} continue, and no others are begun. {NEXT_CLEANUP}"
+        f"detached: running migrations to {node} continue, and no others will start. {NEXT_CLEANUP}"
     )
 
 
@@ -82,7 +82,7 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
     stage = last.stage
     if stage is Stage.PREPARING:
         return f"detached before the move of {vm} was sent; `vmferry status` shows its state"
-    rest = f"`vmferry clear {vm}` takes back the constraint and the protection of the move"
+    rest = f"`vmferry clear {vm}` removes the constraint and the protection of the move"
     if stage in (Stage.CLEARING, Stage.DONE):
         return f"detached: {vm} has arrived; {rest}, if they are still there"
     if stage is Stage.MOVING:

@@ -16,7 +16,7 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Keep a VM on a node, for a while.",
+    short_help="Keep a VM on a node temporarily.",
     examples={
         "vmferry prefer web1 bravo --for 2h": "web1 runs on bravo for two hours, if it can",
         "vmferry prefer web1 bravo --lift": "Let Pacemaker place web1 freely again",

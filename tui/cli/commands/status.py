@@ -227,7 +227,7 @@ def _migrations(cluster: Cluster) -> Iterator[str]:
 def _operations(cluster: Cluster) -> Iterator[str]:
     for record in cluster.records:
         advice = advise_on_record(cluster, record)
-        step = f"; `{advice.command}` takes it back" if record.is_abandoned else ""
+        step = f"; `{advice.command}` reverts it" if record.is_abandoned else ""
         if record.unreadable and record.life is Life.ABANDONED:
             step = f"; {advice.text}"
         yield f"{describe_record(record)}{step}"

@@ -85,9 +85,7 @@ def run_change(
         nonlocal is_connected
         cluster, is_connected = cli.backend.cluster, True
         for host in (each for each in hosts if cluster.vm(each) and not cluster.node(each)):
-            cli.printer.print_text(
-                f"{host} is taken for a HOST. For both VMs, write {typed},{host}"
-            )
+            cli.printer.print_text(f"{host} is read as a HOST. For both VMs, write {typed},{host}")
         name, *more = [await name_at(cli.backend, each) for each in _split(cluster, words)]
         if more:
             await _offer_changes(cli, [resource_id(cluster, n) for n in (name, *more)], choose)

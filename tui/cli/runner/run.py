@@ -35,7 +35,7 @@ _CONNECT_EVERY_S = 5.0
 _NEXT_TIME = "the next time you open the board or run a command that changes this cluster"
 NEXT_START = f"vmferry finishes this {_NEXT_TIME}"
 NEXT_CLEANUP = f"vmferry cleans up {_NEXT_TIME}"
-QUEUE_DETACHED = f"detached: running migrations continue, and no others are begun. {NEXT_CLEANUP}"
+QUEUE_DETACHED = f"detached: running migrations continue, and no others will start. {NEXT_CLEANUP}"
 
 
 class Invocation(Struct, frozen=True):

@@ -129,7 +129,7 @@ def _compare_groups(
         why = "the guest may be cut off from its network there"
     else:
         seen = f"the network {name} has no port group {group}"
-        why = f"libvirt connects the guest all the same, without {own or 'its settings'}"
+        why = f"libvirt connects the guest anyway, without {own or 'its settings'}"
         if own:
             lost = f"its connection to {own}"
             state, impact = State.WRONG, Impact(Effect.HARMS, Start.LOSES_STATE, lost=lost)

@@ -97,7 +97,7 @@ def _on_purpose(vm: VM, lost: tuple[Constraint, ...]) -> Iterator[Finding]:
             "placement",
             State.WARNING,
             f"{seen} ({why}), but it has the name that every move uses",
-            f"the next move, or crm_resource --clear, removes it for good: {vm.id} then "
+            f"the next move, or crm_resource --clear, removes it permanently: {vm.id} then "
             f"no longer prefers {node}; to keep the constraint, rename it and give it a score "
             "below INFINITY",
             vm=vm.id,

@@ -43,7 +43,7 @@ _CONSEQUENCES: Mapping[str, Mapping[str, _Consequence]] = {
         **_OF_BOTH,
         "ignore": (
             State.WRONG,
-            "after a failed migration the source is stopped all the same: the guest is killed",
+            "after a failed migration the source is stopped anyway, which kills the guest",
         ),
     },
     "migrate_from": {
@@ -59,7 +59,7 @@ _CONSEQUENCES: Mapping[str, Mapping[str, _Consequence]] = {
 }
 _REBOOTS = (
     State.WARNING,
-    "a migration that fails or takes too long reboots the guest, unless vmferry has begun it: "
+    "a migration that fails or takes too long reboots the guest, unless vmferry started it: "
     "that sets block for the time of its own moves",
 )
 

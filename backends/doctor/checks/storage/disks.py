@@ -295,7 +295,7 @@ def _of_read_only(vm: VM, disk: Disk, there: Mapping[str, PathInfo]) -> Iterator
         if mount is not None and mount.is_read_only and mount.fstype in SHARED:
             seen = f"{disk.target}: {mount.target} is mounted read-only"
             why = "QEMU cannot write to the disk there"
-            hint = "# first read the kernel's log, which tells if an error made it read-only"
+            hint = "# first read the kernel's log, which shows if an error made it read-only"
             fix = Fix((hint, shlex.join(("mount", "-o", "remount,rw", mount.target))))
             impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
             yield _finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
