@@ -70,7 +70,7 @@ ABORT = ActionSpec(
 GUARD = ActionSpec(
     "guard",
     "Guard",
-    "Guard the migration: then its timeout does not restart the guest",
+    "Guard the migration, so that a timeout does not restart the guest",
     Scope.VM,
     urgent=True,
 )
@@ -118,7 +118,7 @@ class RescueAction:
             )
         await self._until_it_copies(vm.id)
         if self._is_about_to_copy(vm.id):
-            return refused(f"the copy of {vm.id} has not started yet: try again once it has")
+            return refused(f"{vm.id} is not copying memory yet: try again in a moment")
         context, cluster = self._runner.context, self._runner.backend.cluster
         if reason := why_no_rescue(context, cluster.vm(vm.id) or vm, way):
             dialog = refused(reason, *_other_ways(vm, cluster.migration(vm.id), reason))

@@ -36,7 +36,7 @@ async def _propose_adoption(context: Context, domain: str) -> AnyProposal:
 
 
 _FIX = ActionSpec(
-    "fix", "Fix", "Set what the VM lacks to migrate live", Scope.VM, "f", takes_marks=True
+    "fix", "Fix", "Configure the VM for live migration", Scope.VM, "f", takes_marks=True
 )
 _ADOPT = ActionSpec("adopt", "Adopt", "Put the domain under Pacemaker (import)", Scope.DOMAIN, "I")
 _RELEASE = ActionSpec(

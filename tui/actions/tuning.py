@@ -236,7 +236,7 @@ def _no_speed(vm: VM, migration: Migration) -> str:
     if not limit:
         return f"no speed limit is set for {vm.id}, so there is none to raise"
     if needed is None:
-        return f"nothing shows so far that {vm.id} needs a higher limit"
+        return f"there is no sign yet that {vm.id} needs a higher limit"
     return (
         f"{vm.id} migrates well below its limit of {rate_text(limit)}: a higher one would change "
         "nothing"

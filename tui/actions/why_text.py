@@ -146,7 +146,7 @@ def _past(past: Explanation, at: float) -> Iterator[Content]:
     if past.savings:
         yield from heading("What would have prevented it, according to the scheduler")
     for saving in past.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
+        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
         yield styled(f"  {saving.what}: {then}", Tone.OK)
     if past.doubts:
         yield from heading("What could not be checked")

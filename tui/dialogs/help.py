@@ -63,7 +63,7 @@ _LEGEND = (
             ),
             Entry(
                 FORECAST_MARKS[ForecastKind.STALLED].glyph,
-                "stalled: at this rate it never ends",
+                "stalled: at this rate it would never end",
                 Tone.BAD,
             ),
             Entry(GUARDED.glyph, "guarded: the timeout does not restart the guest", GUARDED.tone),

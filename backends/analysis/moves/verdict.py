@@ -144,7 +144,7 @@ def assess_move(
         *shortages,
     )
     lowered = (
-        f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it for its own time"
+        f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it temporarily"
         for vm in map(cluster.vm, vms)
         if vm is not None and vm.is_stuck
     )

@@ -58,7 +58,9 @@ async def find_problems(backend: Backend, node: str | None = None) -> Examinatio
 def _of_loss(report: LossReport) -> Iterator[Problem]:
     for each in report.down:
         why = "; ".join(reasons(each, time.time()))
-        text = f"without {report.loss} {each.vm} {each.fate.value}{f': {why}' if why else ''}"
+        text = (
+            f"if {report.loss} failed, {each.vm} {each.fate.conditional}{f': {why}' if why else ''}"
+        )
         yield Problem(f"{each.vm} without {report.loss}", text)
 
 

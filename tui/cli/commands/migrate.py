@@ -91,6 +91,6 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
             f"moves. When it has ended, {rest}"
         )
     return (
-        f"detached: Pacemaker continues to move {vm} to {node}, but nobody steers the copy. If it "
+        f"detached: Pacemaker continues to move {vm} to {node}, unsupervised. If the migration "
         f"fails, a protected VM stays blocked. When it has ended, open the board, or {rest}"
     )

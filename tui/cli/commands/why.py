@@ -206,7 +206,7 @@ def _tell_causes(explanation: Explanation) -> None:
         decided = moment_text(explanation.decided_at, time.time())
         say(f"at {decided} {decision_text(explanation.decision)}", Tone.STRONG)
     for saving in explanation.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
+        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
         say(f"it would not have happened {saving.what} ({then})", Tone.GOOD)
     for outage in explanation.others:
         say(f"also: {outage_text(outage)}", Tone.QUIET)

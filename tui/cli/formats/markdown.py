@@ -161,7 +161,7 @@ def _why(why: Explanation) -> Iterator[str]:
     for each in why.remainders:
         yield f"- Still in the way: {plain(remainder_text(each))}"
     for saving in why.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
+        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
         yield f"- It would not have happened {plain(f'{saving.what} ({then})')}"
     for doubt in why.doubts:
         yield f"- Not known: {plain(doubt)}"

@@ -59,8 +59,8 @@ _CONSEQUENCES: Mapping[str, Mapping[str, _Consequence]] = {
 }
 _REBOOTS = (
     State.WARNING,
-    "a migration that fails or takes too long reboots the guest, unless vmferry started it: "
-    "that sets block for the time of its own moves",
+    "a migration that fails or takes too long reboots the guest, unless vmferry started it "
+    "(it sets on-fail=block during its own moves)",
 )
 
 
