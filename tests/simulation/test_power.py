@@ -17,7 +17,7 @@ from backends.doctor.checks.storage import sanlock
 from backends.model.plan import ActionKind
 from backends.operations.power.obstacles import survey_nodes
 from backends.operations.power.readiness import plan_batches
-from simulation import clusters
+from simulation import clusters, trial
 from simulation.processes import Operator, Process, own_machines
 from simulation.trial import EPOCH
 from simulation.witness import list_settings
@@ -234,6 +234,12 @@ async def test_vm_that_waits_for_room_does_not_start_when_the_others_stop(site):
     assert site.kinds == {ActionKind.STOP}
     await site.vmferry("start-cluster --yes")
     assert (site.places(), list_settings(site.state)) == before
+
+
+def test_check_names_the_vms_that_an_abandoned_start_has_already_started():
+    result = trial.run(trial.Case.parse("0 start-cluster killed-for-good@8"))
+    assert result.case.strikes
+    assert not result.complaints
 
 
 def test_batches_follow_dependencies_and_keep_cycles_together():

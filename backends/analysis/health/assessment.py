@@ -227,12 +227,15 @@ def _shut_down(cluster: Cluster) -> Problem:
     marks = cluster.shutdown
     vms = [vm for each in marks.resources if (vm := cluster.vm(each.resource))]
     stopped = [vm.id for vm in vms if vm.is_disabled]
-    names = stopped or [*(e.node for e in marks.nodes), *(e.resource for e in marks.resources)]
+    enabled = [vm.id for vm in vms if not vm.is_disabled]
+    tasks = [f"starts {some_of(stopped)}"] if stopped else []
+    if enabled or not stopped:
+        names = enabled or [*(e.node for e in marks.nodes), *(e.resource for e in marks.resources)]
+        tasks.append(f"restores the settings of {some_of(names)}")
     return Problem(
         Grade.ERROR if stopped or cluster.stale_pacemaker() else Grade.WARNING,
         ProblemKind.SHUT_DOWN,
-        f"{marks}; `{START_CLUSTER}` {'starts' if stopped else 'restores the settings of'} "
-        f"{some_of(names)}",
+        f"{marks}; `{START_CLUSTER}` {', and '.join(tasks)}",
         steps=(Step("start the cluster", START_CLUSTER),),
     )
 

@@ -55,6 +55,8 @@ class ShutdownPlan(Struct, frozen=True):
     options: ShutdownOptions
     serves_storage: bool
     """Whether the nodes serve storage that the operator has to prepare."""
+    commands: tuple[Command, ...] = ()
+    """With edits in place of patches, for the check of permissions."""
 
 
 async def propose_shutdown(context: Context, options: ShutdownOptions) -> Proposal[ShutdownPlan]:
@@ -95,6 +97,7 @@ async def propose_shutdown(context: Context, options: ShutdownOptions) -> Propos
     end = f"The shutdown will end after the {depth.name.lower()}"
     draft = replace(
         draft,
+        plan=replace(draft.plan, commands=(*writes, *later)),
         commands=(*writes, *later),
         actions=tuple(each for each in actions if each.kind is not ActionKind.MIGRATE),
         stopped=stopped,
@@ -215,7 +218,7 @@ class _Shutdown:
     """One run of a shutdown. Each step finds out what is left to do, so it can be repeated."""
 
     def __init__(self, proposal: Proposal[ShutdownPlan], run: Run) -> None:
-        self._options, self._commands = proposal.plan.options, proposal.commands
+        self._options, self._commands = proposal.plan.options, proposal.plan.commands
         self._run = run.allowing(proposal.stopped)
         self._earlier_fencing = run.cluster.fencing
         self.progress = ""

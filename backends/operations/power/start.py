@@ -57,6 +57,8 @@ class StartPlan(Struct, frozen=True):
     nodes: tuple[str, ...]
     homes: Mapping[str, str]
     """The VMs that ran before the shutdown, with their nodes."""
+    commands: tuple[Command, ...] = ()
+    """With edits in place of patches, for the check of permissions."""
 
 
 async def propose_start(context: Context, options: StartOptions) -> Proposal[StartPlan]:
@@ -82,6 +84,7 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
         *(edits.start_vms(batch, cluster) for batch in batches),
         edits.remove_marks((), cluster),
     )
+    plan = replace(plan, commands=() if refusal else tuple(planned))
     draft = Proposal(
         context=context,
         plan=plan,
@@ -92,7 +95,7 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
         label="Start",
         doing=DOING[_KIND],
         refusal=refusal,
-        commands=() if refusal else tuple(planned),
+        commands=plan.commands,
         effects=() if refusal else tuple(map(Remark, _describe_steps(cluster, plan))),
         warnings=tuple(_list_warnings(cluster, plan)),
         rows=() if refusal else tuple(_list_rows(cluster, plan)),
@@ -206,7 +209,7 @@ class _Start:
         outside = readiness.list_outside(run.cluster, names)
         await nodes.send_rounds(run, nodes.plan_start(run.cluster, outside))
         await self._wait_for(find_outside)
-        await run.require_permission(self._proposal.commands)
+        await run.require_permission(self._plan.commands)
         await nodes.send_rounds(run, [nodes.plan_enabling(run.cluster, names)])
         await run.until(is_calm, within_s=_CALM_WITHIN_S, idle=True)
         for command in _unmark_nodes(run.cluster, names):
