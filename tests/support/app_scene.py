@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 
 from backends.clusters.simulated import SimulatedBackend
@@ -114,4 +115,8 @@ async def choose_way_out(operator: Operator, wanted: str) -> None:
     choices = ["Finish", "Abort", "Keep copying", "Raise"]
     for number, choice in enumerate(choices[: choices.index(wanted) + 1]):
         await operator.press("o" if number else "D")
-        await operator.until_sees(f"▸ {choice}", step_s=0)
+        await operator.until(
+            lambda choice=choice: re.search(f"▸ +{choice}", operator.screen_text()),
+            choice,
+            step_s=0,
+        )

@@ -172,9 +172,11 @@ def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
         words = (binding.description, *(spec.other_words if spec else ()))
         return Entry(keys, binding.tooltip, other_words=words)
 
-    here = (each for each in keys_of(view) if not each.action.startswith(_NAVIGATION))
+    here = (each for each in keys_of(view) if not each.action.startswith((*_NAVIGATION, "mark")))
+    marks = (Entry("x", "Mark (^a: all)") for each in keys_of(view) if each.action == "mark")
+    of_vm = actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER, Scope.DOMAIN)
     page = (
-        [actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER, Scope.DOMAIN)],
+        [Chapter(of_vm.title, (*of_vm.entries, *marks))],
         [
             actions("Node and cluster", Scope.NODE, Scope.CLUSTER, Scope.ANY),
             Chapter(view.TITLE, tuple(Entry(key_text(each), each.description) for each in here)),

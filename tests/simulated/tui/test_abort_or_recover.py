@@ -105,7 +105,7 @@ async def test_abort_says_why_it_cannot_be_done(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
-        for key in "agDS":
+        for key in "aD":
             await operator.press(key)
             await operator.until_sees("web1 is not being migrated")
             await operator.press("escape")

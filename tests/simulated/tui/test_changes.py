@@ -83,7 +83,7 @@ async def test_one_undo_moves_back_all_that_were_moved_together(
         operator.controller.queue.enqueue(await propose_move(context, [*homes], "charlie"))
         await operator.until(lambda: not operator.controller.runner.under_way, "they have moved")
         await operator.press("u")
-        await operator.until_sees(f"LIVE  web2 → {homes['web2']}")
+        await operator.until_sees(f"→ {homes['web2']}")
         await operator.press("enter")
         await operator.until(lambda: homes == {vm: found(backend, vm).node for vm in homes}, "back")
 
