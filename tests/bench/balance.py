@@ -51,8 +51,12 @@ def compare(node_count: int, vm_count: int, count: int) -> Iterator[Row]:
     ):
         mine, other = (fmean(each[n] for each in results) for results in (ours, theirs))
         yield Row(f"balance, {what}, {size}", mine, unit, "hbal", other, "no more")
-    good = sum(a[0] <= b[0] + 1e-9 and a[1] <= b[1] for a, b in zip(ours, theirs, strict=True))
-    yield Row(f"as even with no more moves, {size}", good, "clusters", "of", len(clusters))
+    alike = fmean(
+        _measure(each, run_hbal(each, "--min-gain=0", f"--max-length={moves}"))[0]
+        for each, (_, moves, _) in zip(clusters, ours, strict=True)
+    )
+    what = f"balance, unevenness after as many moves, {size}"
+    yield Row(what, fmean(each[0] for each in ours), "points", "hbal", alike, "no more")
 
 
 def _measure(cluster: Cluster, targets: dict[str, str]) -> tuple[float, int, float]:
@@ -60,12 +64,12 @@ def _measure(cluster: Cluster, targets: dict[str, str]) -> tuple[float, int, flo
     return unevenness(with_moves(cluster, targets)), len(moved), sum(moved) / GiB
 
 
-def run_hbal(cluster: Cluster) -> dict[str, str]:
+def run_hbal(cluster: Cluster, *options: str) -> dict[str, str]:
     """Return the node of each VM after hbal's moves."""
     with TemporaryDirectory() as folder:
         Path(folder, "in").write_text("\n".join(_describe(cluster)) + "\n")
         argv = ["hbal", "-t", "in", "-S", "out", "--ignore-dynu", "--static-kvm-node-memory=0"]
-        subprocess.run(argv, cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([*argv, *options], cwd=folder, check=True, capture_output=True)
         instances = Path(folder, "out.balanced").read_text().split("\n\n")[2]
     return {each[0]: each[6] for each in (line.split("|") for line in instances.splitlines())}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -14,6 +14,9 @@ from backends.model.plan import Verdict, VerdictKind
 
 EVEN_ENOUGH = 0.1
 """Nothing is proposed while the nodes' shares of used memory differ by no more than this."""
+_GOAL = 0.03
+"""A balance ends at this difference, so that it takes more than a small change to need another."""
+_ATTEMPTS = 8
 _LEAST_GAIN = 0.005
 """A move has to reduce the strain by this much for each share of a node's memory that it copies."""
 _NEARLY_BEST = 0.9
@@ -96,10 +99,13 @@ def _read_loads(cluster: Cluster) -> dict[str, _Load]:
 
 def is_even(cluster: Cluster) -> bool:
     """Return whether the nodes whose load is known are used evenly enough."""
-    loads = _read_loads(cluster).values()
+    return _is_within(_read_loads(cluster).values(), EVEN_ENOUGH)
+
+
+def _is_within(loads: Collection[_Load], spread: float) -> bool:
     memory = [each.memory for each in loads] or [0]
     cpu = [each.cpu for each in loads if each.node.cpu_percent is not None] or [0]
-    return max(memory) - min(memory) <= EVEN_ENOUGH and not (max(cpu) > _HOT and min(cpu) < _COOL)
+    return max(memory) - min(memory) <= spread and not (max(cpu) > _HOT and min(cpu) < _COOL)
 
 
 def list_candidates(cluster: Cluster) -> dict[str, list[str]]:
@@ -117,14 +123,22 @@ def balance(
 ) -> dict[str, str]:
     """Return the targets of the moves that even out the nodes, the most useful first.
 
-    It goes on until no move is worth its cost, so that a second run has nothing to add.
+    A second run should have nothing to add. But a large VM can leave a gap on a full node, which
+    others could fill only afterwards. In that case, plans without that VM are tried.
     """
     if is_even(cluster):
         return {}
-    descent = _Descent(cluster, candidates, pages)
-    while step := descent.choose_step():
-        descent.move(*step)
-    return descent.targets
+    barred: set[str] = set()
+    plans = []
+    for _ in range(_ATTEMPTS):
+        descent = _Descent(cluster, candidates, pages)
+        plans.append(targets := descent.run(barred))
+        if (gap := descent.find_gap()) is None:
+            return targets
+        if not (left := [vm for vm in cluster.vms if vm.id in targets and vm.node == gap]):
+            break
+        barred.add(max(left, key=_estimate_cost).id)
+    return plans[0]
 
 
 class _Descent:
@@ -145,8 +159,21 @@ class _Descent:
             for vm in self._vms
         }
 
-    def choose_step(self) -> tuple[VM, str] | None:
-        steps = [*self._list_steps()]
+    def run(self, barred: Collection[str]) -> dict[str, str]:
+        while not _is_within(self._loads.values(), _GOAL) and (step := self._choose_step(barred)):
+            self._move(*step)
+        return self.targets
+
+    def find_gap(self) -> str | None:
+        """Free the memory of the VMs that have left, and return a second run's first target."""
+        for vm in self._vms:
+            if vm.id in self.targets:
+                self._capacity.release([vm], vm.nodes[0])
+        step = None if _is_within(self._loads.values(), EVEN_ENOUGH) else self._choose_step(())
+        return step[1] if step else None
+
+    def _choose_step(self, barred: Collection[str]) -> tuple[VM, str] | None:
+        steps = [step for step in self._list_steps() if step[1].id not in barred]
         enough = _NEARLY_BEST * max((gain for gain, _, _ in steps), default=0)
         good = [(vm, node) for gain, vm, node in steps if gain >= enough]
         return min(good, key=lambda step: step[0].id not in self.targets, default=None)
@@ -169,7 +196,7 @@ class _Descent:
             if target is not None:
                 yield best, vm, target
 
-    def move(self, vm: VM, target: str) -> None:
+    def _move(self, vm: VM, target: str) -> None:
         source = self.targets.pop(vm.id, vm.nodes[0])
         self._loads[source].add(self._shares[vm.id][source], -1)
         self._loads[target].add(self._shares[vm.id][target], 1)

@@ -8,6 +8,7 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.moves.balance import balance, is_even, list_candidates
 from backends.analysis.moves.estimate import converges_easily
 from backends.analysis.moves.verdict import free_memory_bytes
+from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused
 from backends.model.findings import Report
@@ -18,7 +19,7 @@ from backends.operations.core.measurements import estimate_migrations
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import require_vm
 from backends.operations.move.proposal import MoveProposal, propose_moves
-from backends.operations.move.targets import preview_targets, reject_moves
+from backends.operations.move.targets import list_arrivals, preview_targets, reject_moves
 
 _ROUNDS = 8
 """After this many placements, only moves that the scheduler has accepted are considered."""
@@ -105,4 +106,7 @@ async def _reject_together(context: Context, targets: Mapping[str, str]) -> list
         )
         return next(map(str, others), None)
 
-    return [*await reject_moves(context.backend, targets, why_not)] if len(targets) > 1 else []
+    actions = await context.backend.simulate([commands.moves(targets)])
+    if list_arrivals(actions) == targets and why_not(actions) is None:
+        return []
+    return [*await reject_moves(context.backend, targets, why_not)]
