@@ -195,10 +195,11 @@ async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     table: Table, backend: SimulatedBackend
 ) -> None:
     before = boots(backend)
+    backend.world.guest("gitlab").dirty_rate_bytes_per_s = 0  # busy VMs stay
+    home = place(backend, "gitlab")
     balancing = BalanceAction(table.runner, table.queue)
     assert balancing.objection(Selection()) is None
     balancing.begin(Selection())
-    proposed = text(await table.confirm())
-    moved = [vm.id for vm in backend.cluster.vms if f"{vm.id} → {vm.node}" in proposed]
-    assert moved and boots(backend) == before
+    assert "gitlab" in text(await table.confirm())
+    assert place(backend, "gitlab") != home and boots(backend) == before
     assert not table.ui.alarms

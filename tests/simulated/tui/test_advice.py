@@ -108,6 +108,10 @@ async def test_the_nodes_are_not_evened_by_a_move_that_is_expected_to_fail(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await examined(operator)
+        for vm in backend.cluster.vms:
+            backend.world.guest(vm.id).dirty_rate_bytes_per_s = 0  # busy VMs would stay anyway
         await operator.press("B")
-        await operator.until(lambda: operator.sees("d Details") or operator.sees("No live"), "plan")
-        assert not operator.sees("build-7 →"), "it is left out"
+        await operator.until(
+            lambda: operator.sees("d Details") or operator.sees("Nothing to do"), "plan"
+        )
+        assert not operator.sees("build-7"), "it is left out"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
@@ -276,6 +278,26 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.until_sees(f"Move VMs back to {home}")
 
 
+@pytest.mark.parametrize("is_watching", [True, False])
+async def test_vms_are_offered_the_way_home_after_a_failover(
+    backend: SimulatedBackend, journal: Journal, is_watching: bool
+) -> None:
+    async def fail_over() -> None:
+        for event in (backend.world.kill, backend.world.boot):
+            event("charlie")
+            await backend.advance(120)
+
+    if not is_watching:
+        await fail_over()
+    async with at_the_app(backend, journal) as operator:
+        if is_watching:
+            await fail_over()
+        operator.board.select(None, "charlie")
+        await operator.press("b")
+        await operator.until_sees("Move VMs back to charlie")
+        await operator.until_sees("3 VMs move live")
+
+
 async def test_evacuate_and_take_back_say_why_they_cannot(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -301,14 +323,14 @@ async def test_the_best_target_is_marked_while_carrying(
 async def test_balance_previews_each_move_and_carries_out_none_without_confirmation(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
+    backend.world.guest("gitlab").dirty_rate_bytes_per_s = 0  # busy VMs stay
     async with at_the_app(backend, journal) as operator:
         await operator.press("colon")
         await operator.type("balance")
         await operator.until_sees("Propose a few live moves")
         await operator.press("enter")
         await operator.until_sees("d Details")
-        assert operator.sees("LIVE")
-        assert any("→" in line and "GiB" in line for line in operator.lines())
+        assert operator.sees("gitlab") and operator.sees("charlie 35→")
         await operator.press("escape")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)
