@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from backends.history.displaced import list_displaced
 from backends.history.why.explain import chain_of
 from backends.history.why.text import summary
 from backends.model.explanation import Explanation
@@ -24,3 +25,10 @@ def test_cause_object_and_who_are_right(sample: Path) -> None:
     answer = why_document(Explanation(kept.truth.subject, chain[-1], chain), None, 0.0)
     assert not kept.truth.objections(answer)
     assert kept.truth.user is None or f"(by {kept.truth.user}" in summary(chain)
+
+
+def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
+    kept = Kept.read(SAMPLES / "bookworm/the_dc_was_killed.tar.xz")
+    first = kept.inputs[0]
+    found = {node: vms for node in first.nodes if (vms := list_displaced(kept.inputs, node))}
+    assert found == {first.dc: (kept.truth.subject,)}

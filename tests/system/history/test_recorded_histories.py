@@ -11,10 +11,7 @@ from typing import Any
 
 import pytest
 
-from backends.history.displaced import list_displaced
-from backends.history.timeline.builder import ungrouped_timeline
 from backends.history.why.attribution import explain_events, newest_or_serious, read_events
-from backends.model.timeline import OutageKind, outages
 from support.cli.fixtures import (
     Ended,
 )
@@ -89,16 +86,3 @@ def test_each_time_that_since_prints_can_be_given_to_why(
             )
             assert why["outage"] == entry["outage"]
             assert entry["vm"] in why["summary"]
-
-
-async def test_the_vms_of_a_lost_node_count_as_displaced(tmp_path):
-    async with Past.of(
-        SAMPLES / "a_node_came_back_and_clones_restarted_all_guests.tar.xz", tmp_path
-    ).record as record:
-        inputs = await record.read(record.files)
-    lost = {
-        (each.node, each.vm)
-        for each in outages(ungrouped_timeline(inputs).entries)
-        if each.kind is OutageKind.LOST
-    }
-    assert lost and lost == {(n, vm) for n in record.nodes for vm in list_displaced(inputs, n)}
