@@ -24,6 +24,7 @@ from tui.session.forecasts import MigrationWarnings
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.queue import QueueService
+from tui.session.reboot import RebootService
 from tui.session.runner import ActionRunner
 from tui.ui import Severity
 
@@ -130,6 +131,7 @@ class Table:
             self.runner,
             doctor=self.doctor,
             queue=self.queue,
+            reboot=RebootService(self.runner),
             copies=MigrationWarnings(self.runner),
             session_events=session_events,
             session_history=SessionHistory(self.runner, session_events, time.time),

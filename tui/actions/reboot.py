@@ -66,31 +66,22 @@ class _Draft:
     def switches(
         self, cluster: Cluster, turns: Sequence[Turn], undecided: Sequence[str] = ()
     ) -> Iterator[Switch]:
-        live = {turn.node: f"{len(turn.evacuation.moves)} live" for turn in turns}
+        planned = {turn.node for turn in turns}
         nodes, chosen = members(cluster), self.chosen_nodes(cluster)
-        obstacle = "left out: see above" + (", and the choices below" if undecided else "")
-        for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
-            notes = "; ".join(
-                filter(
-                    None,
-                    (
-                        live.get(node, obstacle if node in chosen else ""),
-                        self.needing.get(node),
-                    ),
-                )
-            )
-            switch = self.nodes.switch(node, key, f"{node:<{max(map(len, nodes))}}  {notes}")
-            if node in chosen and node not in live:  # unchosen, it would hide what it needs
-                switch = replace(switch, turn=lambda: None)
-            yield replace(switch, on=node in live)
-        if undecided:
+        if undecided:  # first, so that many nodes do not push them out of sight
             yield self.options.switch("restart", "r", f"restart {some_of(undecided)} elsewhere")
             yield self.options.switch("shut down", "w", "or shut down while the node is away")
+        for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
+            why = self.needing.get(node)
+            switch = self.nodes.switch(node, key, f"{node} ({why})" if why else node)
+            if node in chosen and node not in planned:  # unchosen, it would hide what it needs
+                switch = replace(switch, turn=lambda: None)
+            yield replace(switch, on=node in planned)
         if 0 < len(self.needing) < len(nodes):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         yield self.options.switch("pause", "t", "pause each time a node is back")
         if not self.is_protected and protections(cluster.vms):
-            yield self.options.switch("protect", "f", "on-fail=block during each migration")
+            yield self.options.switch("protect", "b", "on-fail=block during each migration")
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
         nodes = self.needing if "outdated" in self.options else members(cluster)
@@ -123,7 +114,9 @@ class RollingRebootAction:
         if self._reboot.action is not None:
             runner.warn(_RUNS)
         elif unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
-            runner.propose("Continue the rolling reboot", partial(self._make_rest, Choices()))
+            runner.propose(
+                "Continue the rolling reboot", partial(self._make_rest, Choices("start"))
+            )
         else:
             make = partial(
                 self._make,
@@ -169,12 +162,14 @@ class RollingRebootAction:
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         context = self._runner.context
-        switches = (choices.switch("end", "g", "give up, and leave the nodes as they are"),)
+        switches = [choices.switch("end", "g", "give up, and leave the nodes as they are")]
+        if "end" in choices and (off := self._reboot.list_left_off(context.backend.cluster)):
+            switches.append(choices.switch("start", "r", f"start {some_of(off)} again"))
         try:
             if "end" in choices:
-                proposal = await propose_end(context)
+                proposal = await propose_end(context, start="start" in choices)
             else:
                 proposal = await propose_rest(context, self._queue.watch)
         except Refused as error:
-            return replace(refused(error.text), switches=switches)
+            return replace(refused(error.text), switches=tuple(switches))
         return proposal_dialog(proposal, self._reboot.start, switches)

@@ -50,7 +50,22 @@ async def look_up(backend: Backend, cluster: Cluster, within_s: float = WITHIN_S
         _find_lease_waits(backend, cluster, within_s),
         _find_fencing_errors(backend, cluster, within_s),
     )
-    return HealthInputs(errors=errors, down_since=since, lease_waits=waits, fencing_errors=fencing)
+    return HealthInputs(
+        errors=errors,
+        down_since=since,
+        lease_waits=waits,
+        fencing_errors=fencing,
+        left_off=_find_left_off(cluster),
+    )
+
+
+def _find_left_off(cluster: Cluster) -> tuple[str, ...]:
+    if not any(node.rolling_reboot for node in cluster.nodes):
+        return ()
+    from backends.journal.store import Journal
+    from backends.operations.reboot.progress import find_left_off
+
+    return find_left_off(Journal.default(), cluster)
 
 
 async def _find_lease_waits(backend: Backend, cluster: Cluster, within_s: float) -> frozenset[str]:

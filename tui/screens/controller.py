@@ -64,6 +64,7 @@ class Controller:
             runner,
             doctor=doctor,
             queue=queue,
+            reboot=self.reboot,
             copies=self.migration_warnings,
             session_history=self.session_history,
             session_events=self.session_events,

@@ -1,13 +1,15 @@
-"""The question before quitting while an action runs, or while a guest is about to be rebooted."""
+"""The question before quitting while an action runs, or a guest is off or about to be rebooted."""
 
 from __future__ import annotations
 
 from textual.content import Content
 
+from backends.operations.reboot.progress import name_with_verb
 from tui.actions.live_dialog import countdown
 from tui.dialogs.notice import Dialog, Shown
 from tui.screens.controller import Controller
 from widgets.base.content import styled
+from widgets.base.marks import Tone
 
 GOES_ON = (
     "Running migrations continue. Queued moves are not started. "
@@ -25,6 +27,11 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
     lines = [line for vm in late if (line := countdown(cluster, vm))]
     if lines and not controller.runner.read_only:
         lines += [styled(_PREVENT)]
+    if off := controller.reboot.list_left_off(cluster):
+        lines += [
+            styled(f"✖ {name_with_verb(off)} still OFF.", Tone.BAD),
+            styled("Stay and press Z to resume or cancel the rolling reboot."),
+        ]
     if lines and under_way:
         lines += [Content("")]
     lines += [styled(f"➜ {action.what}") for action in under_way]

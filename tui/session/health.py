@@ -21,6 +21,7 @@ from tui.session.events import SessionEvents
 from tui.session.forecasts import MigrationWarnings
 from tui.session.history import SessionHistory
 from tui.session.queue import QueueService
+from tui.session.reboot import RebootService
 from tui.session.runner import ActionRunner
 
 GROUP = "mobilities"
@@ -37,6 +38,7 @@ class HealthMonitor:
         *,
         doctor: DoctorService,
         queue: QueueService,
+        reboot: RebootService,
         copies: MigrationWarnings,
         session_events: SessionEvents,
         session_history: SessionHistory,
@@ -45,6 +47,7 @@ class HealthMonitor:
         self._runner = runner
         self._doctor = doctor
         self._queue = queue
+        self._reboot = reboot
         self._copies = copies
         self._session_events = session_events
         self._session_history = session_history
@@ -83,6 +86,7 @@ class HealthMonitor:
             frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
             dict(self._session_history.errors_of(cluster)),
             self._down_since[1],
+            left_off=self._reboot.list_left_off(cluster),
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
         restarted = self._session_events.marked_restarts

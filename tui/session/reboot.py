@@ -9,8 +9,6 @@ from pathlib import Path
 from msgspec import Struct
 
 from backends.aio.race import cancel
-from backends.journal.format import read
-from backends.journal.intents import RebootIntent
 from backends.journal.store import Note
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -18,7 +16,15 @@ from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.reboot.progress import GIVE_UP, GO_ON, Mark, unfinished_reboot
+from backends.operations.reboot.progress import (
+    GIVE_UP,
+    GO_ON,
+    Mark,
+    is_running,
+    list_off,
+    read_notes,
+    unfinished_reboot,
+)
 from backends.operations.reboot.proposal import RebootProposal
 from backends.operations.reboot.rules import in_order
 from tui.session.runner import ActionRunner, RunningAction
@@ -46,17 +52,12 @@ def reboot_state(cluster: Cluster, reboot: RollingReboot, notes: tuple[Note, ...
     waiting = in_order(
         cluster, [node for node in reboot.nodes if node not in begun], reboot.own_node
     )
-    homeless = {vm for node, note in turn.items() for vm, home in note.places if home == node}
     return RebootState(
         tuple(done),
         (*turn, *waiting),
         is_between_turns=not turn,
         is_back=not having(Mark.REBOOTED).keys().isdisjoint(turn),
-        off=tuple(
-            name
-            for name in reboot.shut_down
-            if name in homeless and (vm := cluster.vm(name)) is not None and vm.node is None
-        ),
+        off=list_off(cluster, reboot, notes),
     )
 
 
@@ -90,14 +91,18 @@ class RebootService:
         path, reboot = self._entry[1]
         with suppress(OSError):  # it has just ended
             if (size := path.stat().st_size) != self._notes[0]:
-                lines = read(path.read_bytes()).entries
-                self._notes = size, tuple(each for each in lines if isinstance(each, Note))
+                self._notes = size, read_notes(path)
         state = reboot_state(cluster, reboot, self._notes[1])
         return state if state.left else None
 
     def runs_elsewhere(self, cluster: Cluster) -> bool:
         """Whether another vmferry of this operator is carrying it out."""
-        return any(isinstance(each, RebootIntent) for each in self._runner.journal.running(cluster))
+        return is_running(self._runner.journal, cluster)
+
+    def list_left_off(self, cluster: Cluster) -> tuple[str, ...]:
+        """Return the VMs that are off while no vmferry carries out the rolling reboot."""
+        state = self.state(cluster) if self.action is None else None
+        return state.off if state and state.off and not self.runs_elsewhere(cluster) else ()
 
     def _find_entry(self, cluster: Cluster, mark: str) -> tuple[Path, RollingReboot] | None:
         found = unfinished_reboot(self._runner.journal, cluster) if mark else None
@@ -154,4 +159,6 @@ class RebootService:
 
 def _with_keys(text: str) -> str:
     """The board's keys in place of the commands that go on."""
-    return text.replace(f"`{GO_ON}`", "Z").replace(f"`{GIVE_UP}`", "Z and then g")
+    both = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
+    text = text.replace(both, "press Z to resume or cancel it")
+    return text.replace(f"`{GO_ON}`", "Z").replace(f"`{GIVE_UP}`", "cancel it with Z")

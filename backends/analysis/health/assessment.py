@@ -24,7 +24,7 @@ from backends.analysis.health.causes import (
     why_starting,
 )
 from backends.analysis.health.holds import judge_holds
-from backends.analysis.health.leftovers import judge_leftovers
+from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.problems import (
     Grade,
@@ -142,6 +142,7 @@ class HealthAssessor:
         yield tuple(_while_rescued(each, rescued) for each in problems) if rescued else problems
         yield tuple(judge_migrations(cluster))
         yield tuple(judge_leftovers(cluster))
+        yield tuple(map(judge_left_off, known.left_off))
         yield tuple(judge_holds(cluster))
         faulty = frozenset(name for name, fault in faults.items() if fault)
         if known.report is not self._report[0] or faulty != self._faulty:

@@ -112,6 +112,16 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
             )
 
 
+def judge_left_off(vm: str) -> Problem:
+    """Return the problem of a VM that a rolling reboot shut down before it paused or stopped."""
+    steps = (
+        Step("continue the rolling reboot", "vmferry rolling-reboot --continue", "Z"),
+        Step("or give it up, and start the VM", "vmferry rolling-reboot --end --start"),
+    )
+    text = f"{vm} is OFF until the rolling reboot continues"
+    return Problem(Grade.ERROR, ProblemKind.ABANDONED, text, vm, fault=f"VM {vm}", steps=steps)
+
+
 def _name_fault(record: Record) -> str:
     """Name the fault. An unreadable record is one of its own, since it needs another remedy."""
     return f"operation {record.run}" + (f" on {record.resource}" if record.unreadable else "")

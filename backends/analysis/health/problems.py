@@ -128,6 +128,8 @@ class HealthInputs(Struct, frozen=True):
     """The VMs for which sanlock is known to be waiting for a lease."""
     fencing_errors: Mapping[str, str] = field(default_factory=dict)
     """What the fence agent has said, for each node whose fencing has failed."""
+    left_off: tuple[str, ...] = ()
+    """The VMs that a rolling reboot shut down before it paused or stopped."""
 
 
 class Health(Struct, frozen=True):

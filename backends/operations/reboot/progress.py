@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 
 from backends.analysis.states import node_state_text
+from backends.journal.format import read
 from backends.journal.intents import RebootIntent
 from backends.journal.store import Journal, JournalEntry, Note, recognizes
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
+from backends.model.text import all_of, some_of
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.rules import away_from
 
@@ -52,26 +56,64 @@ def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
     return any(node.rolling_reboot == intent.reboot.mark for node in cluster.nodes)
 
 
+def list_off(cluster: Cluster, reboot: RollingReboot, noted: Sequence[Note]) -> tuple[str, ...]:
+    """Return the VMs that the current turn has shut down, and that nobody has started since."""
+    done = {note.node for note in noted if note.stage == Mark.DONE}
+    turns = (note for note in noted if note.stage == Mark.BEGUN and note.node not in done)
+    own = {vm for note in turns for vm, home in note.places if home == note.node}
+    vms = (cluster.vm(name) for name in reboot.shut_down if name in own)
+    return tuple(vm.id for vm in vms if vm is not None and vm.node is None and vm.is_disabled)
+
+
+def read_notes(path: Path) -> tuple[Note, ...]:
+    """Read the notes of an entry without locking it. Raises `OSError`."""
+    return tuple(each for each in read(path.read_bytes()).entries if isinstance(each, Note))
+
+
+def is_running(journal: Journal, cluster: Cluster) -> bool:
+    """Return whether any vmferry of this operator is carrying out a rolling reboot."""
+    return any(isinstance(each, RebootIntent) for each in journal.running(cluster))
+
+
+def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
+    """Return the VMs that are off because this operator's rolling reboot has paused or stopped."""
+    with suppress(OSError):  # it has just ended
+        if (found := unfinished_reboot(journal, cluster)) and not is_running(journal, cluster):
+            return list_off(cluster, found[1].reboot, read_notes(found[0]))
+    return ()
+
+
+def name_with_verb(names: Sequence[str]) -> str:
+    """Return `mail is`, or `mail and web1 are`."""
+    return f"{all_of(names)} {'are' if names[1:] else 'is'}"
+
+
 def standing(cluster: Cluster, entry: JournalEntry) -> str:
-    """How far it has come, and what the operator has to know of the node whose turn it is."""
+    """Say which guests are off, and how far the rolling reboot has come."""
+    off = list_off(cluster, reboot_of(entry), entry.notes)
+    nodes = describe_nodes(cluster, entry)
+    return f"{name_with_verb(off)} OFF; {nodes}" if off else nodes
+
+
+def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
+    """Describe the node whose turn it is, and name those before and after it."""
     reboot = reboot_of(entry)
     done = [node for node in reboot.nodes if notes(entry, Mark.DONE, node)]
     begun = [n for n in reboot.nodes if n not in done and notes(entry, Mark.BEGUN, n)]
     waiting = [node for node in reboot.nodes if node not in (*done, *begun)]
-    parts = [f"done: {', '.join(done) or 'no node'}"]
+    parts = []
     for name in begun:
         if cluster.stale_pacemaker() is not None:
             parts.append(f"the state of {name} is not known")
             continue
         known = cluster.node(name)
-        parts.append(f"{name} is {node_state_text(known.state) if known is not None else 'gone'}")
-        here = [vm.id for vm in on_node(cluster, name)]
-        parts += [f"VMs on it: {', '.join(here)}"] if here else []
-        homeless = [vm for vm in homes(entry, name) if vm in reboot.shut_down]
-        stopped = [vm.id for vm in cluster.vms if vm.id in homeless and vm.node is None]
-        parts += [f"shut down: {', '.join(stopped)}"] if stopped else []
+        state = node_state_text(known.state) if known is not None else "gone"
+        here = some_of([vm.id for vm in on_node(cluster, name)])
+        parts.append(f"{name} is {state}{here and f', with {here} on it'}")
+    if done:
+        parts.append(f"{name_with_verb(done)} done")
     if waiting:
-        parts.append(f"not rebooted: {', '.join(waiting)}")
+        parts.append(f"{name_with_verb(waiting)} not rebooted")
     return "; ".join(parts)
 
 

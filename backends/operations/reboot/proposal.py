@@ -2,22 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
+from backends.analysis.moves.batches import with_history_cleared
 from backends.journal.intents import RebootIntent
 from backends.journal.store import JournalEntry
+from backends.model.change import Change
 from backends.model.errors import Refused
+from backends.model.overview import Fate, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.change.run import make_change
 from backends.operations.core.completion import complete
-from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
 from backends.operations.evacuation.rules import Outcome
-from backends.operations.reboot.progress import GO_ON, reboot_of, standing, unfinished_reboot
-from backends.operations.reboot.remaining import commands_to_end, plan_rest
+from backends.operations.reboot.progress import (
+    GO_ON,
+    describe_nodes,
+    homes,
+    list_off,
+    reboot_of,
+    standing,
+    unfinished_reboot,
+)
+from backends.operations.reboot.remaining import commands_to_end, plan_rest, plan_start
+from backends.operations.reboot.rows import list_downtimes, list_later_downtimes, list_node_rows
 from backends.operations.reboot.rules import WAY, RollingRebootPlan, Turn, members
 from backends.operations.reboot.run import (
     OnQueue,
@@ -48,7 +63,8 @@ async def propose_reboot(
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
     verb, does = ("reboot", "Reboots") if plan.reboot.command else ("empty", "Empties")
     order = _describe_order(plan, context.backend.cluster.dc)
-    summary = Remark(f"{does} {nodes}{order}; {2 * live} migrations", Level.CAUTION)
+    without = f", without {some_of([*plan.left_out])}" if plan.left_out else ""
+    summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
     draft = replace(
         draft,
         effects=(summary, *draft.effects),
@@ -74,7 +90,12 @@ async def propose_rest(
     since its plan end it again. Raises `Refused`."""
     backend, journal = context.backend, context.journal
     with lock_reboot(context) as entry:
-        plan, state = await plan_rest(backend, journal, entry), _describe_state(context, entry)
+        plan = await plan_rest(backend, journal, entry)
+        state = Remark(standing(backend.cluster, entry))
+        places = homes(entry, plan.turns[0].node) if plan.turns else {}
+        off = list_off(backend.cluster, plan.reboot, entry.notes)
+    later = tuple(list_later_downtimes(backend.cluster, plan, places))
+    starts = (Row(vm, Fate.STARTS, None, places.get(vm), "when its node is back") for vm in off)
     accepted = tuple(problem.key for problem in plan.problems if accept_problems)
 
     async def carry_out(_: RebootProposal, run: Run) -> None:
@@ -92,32 +113,54 @@ async def propose_rest(
         draft,
         title="Continue the rolling reboot",
         label="Continue",
-        effects=(*state, *draft.effects),
+        effects=(state, *draft.effects),
+        rows=(*draft.rows, *later, *starts),
         warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
+    )
+    # Added afterwards, because what these guests lose is checked in their turns.
+    proposal, names = await complete(draft), [row.vm for row in later]
+    stopped = tuple(dict.fromkeys((*proposal.stopped, *names)))
+    return replace(proposal, stopped=stopped, requested=(*proposal.requested, *names))
+
+
+async def propose_end(context: Context, *, start: bool = False) -> RebootProposal:
+    """Give up the one that has paused or stopped. With `start`, first start the VMs that it has
+    shut down. Raises `Refused`."""
+    backend = context.backend
+    with lock_reboot(context) as entry:
+        reboot, last = reboot_of(entry), await commands_to_end(backend, entry)
+        state = Remark(describe_nodes(backend.cluster, entry))
+        off = list_off(backend.cluster, reboot, entry.notes)
+    starts, effects = [], []
+    for vm in off:
+        found = await plan_start(backend, context.journal, vm) if start else ""
+        if isinstance(found, str):
+            effects.append(Remark(f"{vm} stays OFF{found and f' ({found})'}", Level.HARM))
+        else:
+            starts.append(found)
+    actions = tuple(action for each in starts for action in each.actions)
+    first = tuple(command for each in starts for command in each.change.commands)
+    draft = Proposal(
+        context=context,
+        plan=RollingRebootPlan(reboot, (), {}, {}),
+        run=partial(_end, [each.change for each in starts]),
+        name=NAME,
+        title="Abandon the rolling reboot, and leave the nodes as they are",
+        label="Give up",
+        doing="ending the rolling reboot",
+        commands=(*with_history_cleared(first, backend.cluster, actions), *last),
+        actions=actions,
+        effects=(*effects, *(describe_actions(backend.cluster, actions) if actions else ()), state),
     )
     return await complete(draft)
 
 
-async def propose_end(context: Context) -> RebootProposal:
-    """Give up the one that has paused or stopped. Raises `Refused`."""
-    with lock_reboot(context) as entry:
-        draft = Proposal(
-            context=context,
-            plan=RollingRebootPlan(reboot_of(entry), (), {}, {}),
-            run=_end,
-            name=NAME,
-            title="Abandon the rolling reboot, and leave the nodes as they are",
-            label="Give up",
-            doing="ending the rolling reboot",
-            commands=await commands_to_end(context.backend, entry),
-            effects=_describe_state(context, entry),
-        )
-    return await complete(draft)
-
-
-async def _end(proposal: RebootProposal, run: Run) -> None:
+async def _end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> None:
     with lock_reboot(proposal.context) as entry:
-        await end_rolling_reboot(replace(run, entries=(entry,)))
+        run = replace(run, entries=(entry,))
+        for change in starts:
+            await make_change(run, change, confirmed=proposal.stopped)
+        await end_rolling_reboot(run)
 
 
 @contextmanager
@@ -133,10 +176,6 @@ def lock_reboot(context: Context) -> Iterator[JournalEntry]:
         yield entry
     finally:
         entry.release()
-
-
-def _describe_state(context: Context, entry: JournalEntry) -> tuple[Remark, ...]:
-    return tuple(map(Remark, standing(context.backend.cluster, entry).split("; ")))
 
 
 def _draft(
@@ -159,6 +198,8 @@ def _draft(
         main_commands=tuple(command for command in plan.commands if command.node),
         actions=tuple(action for turn in plan.turns for action in _list_actions(turn)),
         effects=tuple(_effects(plan)),
+        rows=tuple(list_downtimes(plan)),
+        node_rows=tuple(list_node_rows(plan)),
         warnings=(
             *plan.own_node_warnings,
             *(warning for each in evacuations for warning in each.warnings),
@@ -183,23 +224,14 @@ def _list_actions(turn: Turn) -> Iterator[Action]:
 
 
 def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
-    for turn in plan.turns:
-        for name in turn.shut_down:
-            yield Remark(f"{name} is shut down until {turn.node} is back", Level.HARM)
-        for vm in turn.evacuation.vms:
-            if vm.fate(WAY) is not Outcome.LIVE:
-                fate = f"{vm.vm} {vm.fate(WAY).value}"
-                yield Remark(f"{fate}, and again when it returns", Level.HARM)
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
         yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")
-    for node, why in plan.left_out.items():
-        yield Remark(f"{node} is left out: {why}", Level.CAUTION)
-    if plan.later:
-        yield Remark(f"planned when their turn comes: {', '.join(plan.later)}")
+    if not plan.turns:  # a refusal has no overview
+        yield from (Remark(f"{row.node} {row.text}", Level.CAUTION) for row in list_node_rows(plan))
     yield from (Remark(text) for pause, text in _PAUSES.items() if pause in plan.reboot.pauses)
     if plan.reboot.protect:
-        yield Remark("No failed migration restarts its guest.")
+        yield Remark("If a migration fails, the VM keeps running.")
 
 
 def _describe(intent: RebootIntent) -> str:

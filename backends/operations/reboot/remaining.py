@@ -12,6 +12,7 @@ from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import Command
 from backends.model.replace import replace
+from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.rules import EvacuationPlan, on_node
@@ -87,6 +88,16 @@ def undo_of_shutdown(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step,
             return intent.undo
     start = plan_change(cluster, ChangeKind.START, vm)
     return start.steps if isinstance(start, Change) else ()
+
+
+async def plan_start(backend: Backend, journal: Journal, vm: str) -> PredictedChange | str:
+    """Plan to start a VM that was shut down, on any node, or return why it cannot start."""
+    start = plan_change(backend.cluster, ChangeKind.START, vm)
+    if isinstance(start, str):
+        return start
+    steps = undo_of_shutdown(journal, backend.cluster, vm)
+    predicted = await predict_change(backend, replace(start, steps=steps))
+    return predicted.objection or predicted
 
 
 async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> RollingRebootPlan:

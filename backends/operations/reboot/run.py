@@ -65,6 +65,8 @@ from backends.operations.reboot.progress import (
     Mark,
     accepted_problems,
     homes,
+    list_off,
+    name_with_verb,
     notes,
     reboot_of,
     result_text,
@@ -155,7 +157,9 @@ async def end_rolling_reboot(run: Run) -> None:
     await unprotect(run)
     await _remove_marks(run)
     run.entry.close("given up")
-    run.say(Stage.DONE, f"the rolling reboot has ended; {standing(run.cluster, run.entry)}")
+    text = f"the rolling reboot has ended; {standing(run.cluster, run.entry)}"
+    off = list_off(run.cluster, reboot_of(run.entry), run.entry.notes)
+    run.report(Progress("", Stage.DONE, text, partial=bool(off)))
 
 
 async def _remove_marks(run: Run) -> None:
@@ -201,7 +205,7 @@ class _Round:
                 async with ClosingCheck(self._run, stopped).watching():
                     pause = await self._take_turn(node)
                 if pause is not None:
-                    self._say_done(f"paused: {_PAUSED[pause].format(node)}. `{GO_ON}` resumes it")
+                    self._say_paused(node, pause)
                     return
             node = None
             await unprotect(self._run)
@@ -224,9 +228,15 @@ class _Round:
         before = "".join(f"{step}; then " for step in steps)
         raise WorkflowFailed(
             f"the rolling reboot has stopped{f' at {node}' if node else ''}: {error.text}. "
-            f"Everything stays as it is: {standing(cluster, self._entry)}",
+            f"Now {standing(cluster, self._entry)}",
             fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         ) from error
+
+    def _say_paused(self, node: str, pause: Pause) -> None:
+        state = _PAUSED[pause].format(node)
+        if off := list_off(self._backend.cluster, self._reboot, self._entry.notes):
+            state += f", and {name_with_verb(off)} OFF"
+        self._say_done(f"paused: {state}. `{GO_ON}` resumes it")
 
     def _say_done(self, text: str) -> None:
         self._report(Progress("", Stage.DONE, text))
@@ -320,7 +330,7 @@ class _Round:
                 self._on_queue(evacuation.queue)
             await evacuation.run()
         if not require_node(backend.cluster, node).standby:
-            raise WorkflowFailed(f"{node} is not in standby: its evacuation was stopped")
+            raise WorkflowFailed(f"its evacuation was stopped before {node} went into standby")
 
     @asynccontextmanager
     async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:

@@ -196,3 +196,27 @@ def test_the_plan_names_a_guest_that_pacemaker_does_not_manage(vmferry: Vmferry)
     start_by_hand(backend.world.state, "wiki", "alpha")
     ended = vmferry("rolling-reboot", "alpha", "--dry-run", on=backend)
     assert "wiki runs on alpha, and Pacemaker does not manage it" in ended.out + ended.err
+
+
+@pytest.mark.parametrize("start", [(), ("--start",)])
+def test_a_guest_left_off_is_critical_and_giving_up_can_start_it(vmferry: Vmferry, start) -> None:
+    backend = small()
+    role = backend.world.guest("mail").target_role
+    words = ("rolling-reboot", "bravo", "--shut-down", "mail", "--pause", "before", "--yes")
+    paused = vmferry(*words, on=backend)
+    assert paused.code == 0 and "mail is OFF" in paused.out + paused.err
+    checked = vmferry("check", "--quick", on=again(backend))
+    assert checked.code == 2 and "mail is OFF" in checked.out
+    ended = vmferry("rolling-reboot", "--end", *start, "--yes", on=again(backend))
+    said, mail = ended.out + ended.err, backend.world.guest("mail")
+    assert ended.code == 0, said
+    if start:
+        assert mail.host is not None and mail.target_role == role and "OFF" not in said
+    else:
+        assert mail.host is None and "add --start" in said and "has ended; mail is OFF" in said
+
+
+def test_the_plan_of_a_rolling_reboot_is_short(vmferry: Vmferry) -> None:
+    backend = SimulatedBackend(4, 24, 1, 0, "calm")
+    said = vmferry("rolling-reboot", "--allow-reboot", "--dry-run", on=backend).out
+    assert said.count("live, and back") == 4 and "<diff" not in said and len(said) < 10_000

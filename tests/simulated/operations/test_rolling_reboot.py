@@ -150,7 +150,7 @@ async def test_ineffective_reboot_command_stops_the_rolling_reboot(
     plan = await plan_rolling_reboot(backend, ["charlie", "alpha"], command=("true",))
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert isinstance(error, WorkflowFailed) and "charlie was not rebooted" in str(error)
-    assert "charlie is in standby" in str(error) and "not rebooted: alpha" in str(error)
+    assert "charlie is in standby" in str(error) and "alpha is not rebooted" in str(error)
     assert "--continue" in str(error)
     with pytest.raises(Refused, match="has not ended"):
         await carry_out(rolling_reboot, backend, plan, journal)
@@ -173,7 +173,7 @@ async def test_node_that_stays_down_stops_rolling_reboot_until_repaired(
     reports = []
     error = await failure_of(rolling_reboot(backend, plan, journal, reports.append))
     assert reports[-1].text.startswith("charlie is not back after")
-    assert "charlie has not come back" in str(error) and "done: bravo" in str(error)
+    assert "charlie has not come back" in str(error) and "bravo is done" in str(error)
     assert "charlie is offline" in str(error)
     backend.world.boot("charlie")
     await go_on(backend, journal)

@@ -9,12 +9,18 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
+from backends.model.reboot import Pause
+from backends.operations.core.proposal import Context
 from backends.operations.reboot import boot_id
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.proposal import propose_rest
 from support.app_operator import Operator, at_the_app
 from support.app_scene import confirm, writes
+from support.operations.acts import rolling_reboot
 from support.operations.scene import living
 from support.recording_ui import Table, text
 from tui.actions.reboot import RollingRebootAction
+from tui.dialogs.proposal import proposal_dialog
 from tui.session.reboot import RebootService
 from widgets.base.selection import Selection
 
@@ -39,13 +45,13 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
-    assert keys == [*"123rwt"], "no node needs a reboot"
+    assert keys == [*"rw123t"], "no node needs a reboot"
     charlie.tells["installed and running"] = (
         "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
     )
     action.begin(Selection())
     proposal = await table.proposal()
-    assert "kernel 6.1.0-18 is installed" in proposal.switches[2].text
+    assert "kernel 6.1.0-18 is installed" in proposal.switches[4].text
     assert "protected by on-fail=block" in text(proposal)
     for key, said in {
         "n": "--node charlie",
@@ -75,7 +81,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     table = Table(backend, journal)
     action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
-    assert "bravo is left out: mail cannot migrate live" in text(await table.proposal())
+    assert "is left out (mail cannot migrate live" in text(await table.proposal())
     first = await table.proposal()
     assert text(first).startswith("Reboots 2 of 3 nodes") and first.enter is None
     switches = {each.key: each for each in first.switches}
@@ -87,7 +93,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     restarting = await table.proposal()
     switches["r"].turn()
     assert restarting.enter is None and restarting.typed is not None
-    assert "mail is restarted elsewhere" in text(restarting)
+    assert "and again when it returns" in text(restarting)
     await table.confirm(typed=True)
     [alarm] = table.ui.alarms
     assert "The rolling reboot has stopped" in alarm and "charlie has not come back" in alarm
@@ -112,7 +118,7 @@ async def begin_with_shutdown(operator: Operator) -> None:
     operator.main.action_start("rolling_reboot")
     await operator.until_sees("or shut down while")
     await operator.press("ctrl+w")
-    await operator.until_sees("mail is shut down")
+    await operator.until_sees("off until bravo is back")
     await operator.type("REBOOT")
     await confirm(operator)
 
@@ -143,7 +149,7 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
         assert hosts["bravo"].boots == 2
 
 
-async def test_a_guest_that_a_failure_leaves_off_is_named(
+async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_starts_it(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 60.0)
@@ -154,3 +160,37 @@ async def test_a_guest_that_a_failure_leaves_off_is_named(
         await operator.until_sees("stopped at bravo", step_s=5)
         assert operator.sees("mail is still OFF") and operator.sees("Z Continue")
         assert "--continue" not in operator.screen_text()
+        health = operator.controller.health_monitor.assessment.health
+        assert any("mail is OFF" in each.text for each in health.errors)
+        operator.app.clear_notifications()
+        await operator.press("escape", "q")
+        await operator.until_sees("Stay and press Z")
+        await operator.press("escape", "Z")
+        await operator.until_sees("give up, and leave")
+        await operator.press("ctrl+g")
+        await operator.until_sees("Pacemaker will start mail")
+        await confirm(operator)
+        await operator.until(lambda: backend.world.guest("mail").host is not None, "mail runs")
+
+
+@pytest.mark.parametrize(("choice", "fate"), [("shut_down", "stops"), ("restarted", "restarts")])
+async def test_continuing_asks_again_for_the_downtime_of_a_later_turn(journal, choice, fate):
+    async with living(small_cluster()) as backend:
+        plan = await plan_rolling_reboot(
+            backend, ["charlie", "bravo"], pauses=[Pause.AFTER], **{choice: ["mail"]}
+        )
+        await rolling_reboot(backend, plan, journal, lambda _: None)
+        rest = await propose_rest(Context(backend, journal))
+    assert [(row.vm, row.fate) for row in rest.overview.rows] == [("mail", fate)]
+    assert rest.stopped == rest.requested == ("mail",), "--yes still continues"
+    assert proposal_dialog(rest, print).enter is None
+
+
+async def test_with_eight_nodes_the_choices_and_the_downtime_are_in_sight(journal):
+    backend = SimulatedBackend(8, 8, 1, 0, "calm")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        operator.main.action_start("rolling_reboot")
+        await operator.until_sees("or shut down while")
+        await operator.until_sees("7 of 8 nodes, without")
+        await operator.press("ctrl+w")
+        await operator.until_sees("off until")

@@ -15,11 +15,12 @@ from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.proposal import Context, Level, Remark
 from backends.operations.core.steps import Progress
 from backends.operations.reboot.outdated import outdated as outdated_nodes
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import GIVE_UP, GO_ON, unfinished_reboot
+from backends.operations.reboot.progress import GIVE_UP, GO_ON, find_left_off, unfinished_reboot
 from backends.operations.reboot.proposal import (
     RebootProposal,
     lock_reboot,
@@ -116,6 +117,7 @@ class _RebootOptions(Struct, frozen=True):
 )
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
+@click.option("--start", is_flag=True, help="With --end: start the VMs that were shut down.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
 @ALLOW_STATE_LOSS
 @ALLOW_UNCHECKED
@@ -139,6 +141,7 @@ def rolling_reboot(
     verbose: bool,
     go_on: bool,
     end: bool,
+    start: bool,
     yes: bool,
     dry_run: bool,
     as_json: bool,
@@ -158,12 +161,16 @@ def rolling_reboot(
     others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect)
     if (go_on or end) and any(others):
         raise click.UsageError("--continue and --end take no NODE, and none of the other options")
+    if start and not end:
+        raise click.UsageError("--start needs --end")
     words = () if no_reboot else _words(command)
     given = ChangeOptions(
         yes, allow_reboot, dry_run, as_json, allow_unchecked, verbose, allow_state_loss
     )
     if go_on or end:
-        return invoke(session, given, "rolling-reboot", _end if end else _continue)
+        return invoke(
+            session, given, "rolling-reboot", partial(_end, start=start) if end else _continue
+        )
     pauses = _PAUSES.get(pause or "", ())
     requested = _RebootOptions(nodes, outdated, words, pauses, restarted, shut_down, protect)
     return invoke(session, given, "rolling-reboot", partial(_begin, requested))
@@ -205,12 +212,12 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
     elif plan.undecided and not given.yes and not given.dry_run and can_ask():
         plan = await make(await _decided(requested, plan.undecided))
     proposal = await propose_reboot(replace(cli.context, report=examination.report), plan)
-    hints = (
-        Remark(f"decide with --restart {vm} or --shut-down {vm}", Level.CAUTION)
-        for vms in plan.undecided.values()
-        for vm in vms
-    )
-    await _offer(cli, replace(proposal, effects=(*proposal.effects, *hints)))
+    if undecided := [vm for vms in plan.undecided.values() for vm in vms]:
+        vm = "VM" if undecided[1:] else undecided[0]
+        each = f" for each of {', '.join(undecided)}" if undecided[1:] else ""
+        hint = Remark(f"decide with --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
+        proposal = replace(proposal, effects=(*proposal.effects, hint))
+    await _offer(cli, proposal)
 
 
 async def _plan(
@@ -253,10 +260,14 @@ async def _continue(cli: Invocation) -> None:
     await _offer(cli, await propose_rest(cli.context, accept_problems=not cli.given.yes))
 
 
-async def _end(cli: Invocation) -> None:
+async def _end(cli: Invocation, *, start: bool) -> None:
     with lock_reboot(cli.context):
         await cli.prepare()
-    await _offer(cli, await propose_end(cli.context))
+    proposal = await propose_end(cli.context, start=start)
+    if not start and (off := find_left_off(cli.context.journal, cli.backend.cluster)):
+        hint = Remark(f"add --start to start {some_of(off)} again", Level.CAUTION)
+        proposal = replace(proposal, effects=(*proposal.effects, hint))
+    await _offer(cli, proposal)
 
 
 async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
