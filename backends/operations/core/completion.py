@@ -75,7 +75,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         warnings=tuple(dict.fromkeys((*proposal.warnings, *audit.warnings))),
         improvements=audit.improvements,
         main_commands=main_commands,
-        words=draft.words or (*filter(None, [draft.name]), _confirmation_word(proposal)),
+        words=draft.words or _list_words(cluster, proposal),
     )
 
 
@@ -326,6 +326,13 @@ async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
         not_checked=(*draft.not_checked, *map(str, losses.not_checked)),
         needs_unchecked=draft.needs_unchecked or any(e.needs_consent for e in losses.not_checked),
     )
+
+
+def _list_words(cluster: Cluster, proposal: AnyProposal) -> tuple[str, ...]:
+    """Return what may be typed to consent. The name of a node never accepts the stop of a guest."""
+    is_of_node = cluster.node(proposal.name) is not None and cluster.vm(proposal.name) is None
+    name = "" if is_of_node and proposal.stopped else proposal.name
+    return (*filter(None, [name]), _confirmation_word(proposal))
 
 
 def _confirmation_word(proposal: AnyProposal) -> str:

@@ -208,3 +208,10 @@ def test_a_node_without_libvirt_is_lost_too_once_a_vm_is_sent_there(vmferry, nod
     world.advance(300)
     assert not world.state.hosts["charlie"].alive
     assert (world.guest("web1").host is not None) is survives
+
+
+def test_a_reason_that_vms_share_is_given_once_for_each_loss(vmferry: Vmferry) -> None:
+    backend = SimulatedBackend(4, 24, 1, 0, "libvirt-down")
+    backend.world.advance(25)
+    _, *details = vmferry("audit", on=backend).out.splitlines()
+    assert sum("which would be fenced" in line for line in details) == 3 and len(details) < 24

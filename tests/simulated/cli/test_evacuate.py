@@ -148,15 +148,19 @@ def test_a_node_that_is_empty_in_standby_is_just_what_was_wanted(vmferry: Vmferr
 
 @pytest.mark.parametrize(
     ("typed", "code", "says"),
-    [("bravo\n", 0, "mail restarted, as confirmed"), ("\n", 1, "mail stays on bravo")],
+    [
+        ("REBOOT\n", 0, "mail restarted, as confirmed"),
+        ("bravo\n", 1, "mail stays on bravo"),
+        ("\n", 1, "mail stays on bravo"),
+    ],
 )
-def test_a_reboot_is_confirmed_on_its_own_by_the_name_of_the_node(
+def test_a_reboot_is_confirmed_on_its_own_and_not_by_the_name_of_the_node(
     home: Path, typed: str, code: int, says: str
 ) -> None:
     with on_terminal(home, "evacuate", "bravo") as terminal:
         terminal.until_writes("Evacuate bravo VM by VM? [y/N] ")
         terminal.type("y\n")
-        terminal.until_writes("Type bravo to accept the stop of mail, or Enter to do without: ")
+        terminal.until_writes("Type REBOOT to accept the stop of mail, or Enter to do without: ")
         terminal.type(typed)
         assert terminal.end() == code
     assert says in terminal.written

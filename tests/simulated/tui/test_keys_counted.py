@@ -71,7 +71,7 @@ async def test_a_node_is_emptied_with_a_reboot_by_the_word_and_three_keys(journa
         node = next(vm.node for vm in operator.main.cluster.vms if vm.id == "mail")
         operator.board.select(None, node)
         await operator.press("e")
-        await operator.until_sees("or REBOOT to")
+        await operator.until_sees("Type REBOOT to")
         await operator.type("REBOOT")
         await operator.press("enter")
         await operator.until(

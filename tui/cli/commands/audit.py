@@ -15,7 +15,7 @@ from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
-from backends.model.text import all_of, any_of, moment_text
+from backends.model.text import all_of, any_of, moment_text, some_of
 from backends.operations.fence_test import last_fencings
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
@@ -93,11 +93,18 @@ def _show_loss(report: LossReport, now: float) -> None:
         return
     tone = Tone.GOOD if report.is_survived else Tone.BAD
     say(f"if {report.loss} failed, {_counted(report)}", tone)
+    alike: dict[tuple[Fate, str], list[str]] = {}
     for each in report.vms:
         if each.fate.is_bad:
-            why = "; ".join(reasons(each, now))
-            say(f"  {each.vm} {each.fate.conditional}{f': {why}' if why else ''}", Tone.BAD)
-        elif each.fate is not Fate.STARTED:
+            alike.setdefault((each.fate, "; ".join(reasons(each, now))), []).append(each.vm)
+    if report.collapse is not None:
+        say(f"  {report.collapse}", Tone.BAD)
+    for (fate, why), vms in alike.items():
+        reason = f": {why}" if why and why != report.collapse else ""
+        names = all_of(vms) if report.collapse is None else some_of(vms)
+        say(f"  {names} {fate.conditional}{reason}", Tone.BAD)
+    for each in report.vms:
+        if not each.fate.is_bad and each.fate is not Fate.STARTED:
             say(f"  {each.vm} on {each.node} {each.fate.conditional}", Tone.WARNING)
         for cost in describe_costs(each):
             say(f"  {each.vm} {cost}", Tone.WARNING)

@@ -20,7 +20,7 @@ from tui.cli.runner.options import ChangeOptions
 async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
     """The proposal or its fallback, whichever is confirmed in full. Raises `Refused`.
 
-    A plain yes never stops a guest: that takes `--allow-reboot`, or the name typed.
+    A plain yes never stops a guest: that takes `--allow-reboot`, or a typed word.
     """
     shown = first_choice(proposal, given)
     require_possible(shown)
@@ -30,7 +30,7 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
     if not can_ask():
         why = "there is no terminal to confirm on"
         raise _refuse(proposal, why, "add --yes to go ahead without being asked; ")
-    word = proposal.name or proposal.words[0]
+    word = next(iter(proposal.words or shown.words), proposal.name)
     if shown.purpose:
         await _expect(shown, f"{shown.title}? Type {word} to {shown.purpose}: ", word)
     elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
