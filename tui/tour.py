@@ -12,7 +12,9 @@ from textual.widgets import Button, Static
 from backends.clusters.simulated import SimulatedBackend
 from tui.app import VmferryApp
 
-_VM, _TARGET, _LOST = "web1", "charlie", "bravo"
+_VM, _TARGET = "web1", "bravo"
+_UNFIT_VM, _NODE = "legacy-erp", "charlie"
+_FAST_SPEED = 10.0
 _GROUP = "tour"
 _GRIP = 10
 """Cells into the card: there the pointer does not hide its name."""
@@ -83,44 +85,87 @@ class TourApp(VmferryApp):
         await self._until(lambda: self.screen is main and main.board.cursor_at is not None)
         await self._say("A simulated Pacemaker cluster: four nodes, and their VMs.", 4)
         await self._move()
-        await self._lose_a_node()
+        await self._refuse_reboot()
+        await self._evacuate()
+        await self._bring_back()
+        await self._say("All nodes are in service again, and no guest was rebooted.", 4)
         self._hand_over()
 
     async def _move(self) -> None:
-        main = self.get_default_screen()
         await self._say("Drag a VM. Each node says what the move would do to the guest.", 1)
-        for step, at in enumerate(drag_path(self, _VM, _TARGET, 25)):
+        await self._drag(_VM, _TARGET)
+        await self._confirm("Nothing is sent before you have confirmed it.", 4)
+        await self._say("Pacemaker migrates it live. vmferry shows speed and time left.", 3)
+        await self._until_idle()
+        await self._say("It has arrived. The guest kept running, and no constraint is left.", 3)
+
+    async def _refuse_reboot(self) -> None:
+        await self._say(f"{_UNFIT_VM} cannot migrate live. Pacemaker would silently reboot it.", 2)
+        await self._drag(_UNFIT_VM, _NODE)
+        await self._until(lambda: bool(self.screen.query("#word:focus")))
+        await self._say("vmferry refuses that unless you type REBOOT. We cancel.", 5)
+        self._send(events.Key("escape", None))
+        await self._until_idle()
+
+    async def _evacuate(self) -> None:
+        await self._say(f"{_NODE} needs maintenance. The key e evacuates it.", 3)
+        self._press_on_node("e")
+        await self._confirm("The plan shows what happens to the VMs, and that they fit.", 5)
+        await self._fast_forward("Fast forward: the VMs leave, a few at a time.")
+        await self._say(f"{_NODE} is empty and in standby, ready for its maintenance.", 3)
+
+    async def _bring_back(self) -> None:
+        self._press_on_node("b")
+        await self._confirm("Afterwards, the key b ends the standby.", 3)
+        await self._until_idle()
+        self._press_on_node("b")
+        await self._confirm("A second b moves its VMs back.", 3)
+        await self._fast_forward("Fast forward: the VMs return.")
+
+    async def _drag(self, vm: str, node: str) -> None:
+        main = self.get_default_screen()
+        main.board.select(vm)
+        await main.wait_for_refresh()  # its card may have to scroll into sight
+        for step, at in enumerate(drag_path(self, vm, node, 15)):
             self._send(mouse_event(events.MouseMove if step else events.MouseDown, at))
             await self.rest(0.1)
-        await self.rest(3)
+        await self.rest(2)
         self._send(mouse_event(events.MouseUp, at))
-        await self._until(lambda: bool(self.screen.query("#confirm:focus")))
-        await self._say("Nothing is sent before you have confirmed it.", 5)
-        self.screen.query_one("#confirm", Button).press()
-        await self._until(lambda: self.screen is main)
-        await self._say("Pacemaker migrates it live. vmferry shows speed and time left.", 3)
-        await self._until(lambda: not main.controller.runner.under_way)
-        await self._say("It has arrived. The guest kept running, and no constraint is left.", 4)
 
-    async def _lose_a_node(self) -> None:
+    def _press_on_node(self, key: str) -> None:
+        self.get_default_screen().board.select(None, _NODE)
+        self._send(events.Key(key, key))
+
+    async def _confirm(self, caption: str, for_s: float) -> None:
+        await self._until(lambda: bool(self.screen.query("#confirm:focus")))
+        await self._say(caption, for_s)
+        while self.screen is not self.get_default_screen():  # a plan may be made again meanwhile
+            for button in self.screen.query("#confirm").results(Button):
+                button.press()
+            await self.rest(0.5)
+
+    async def _fast_forward(self, caption: str) -> None:
         assert isinstance(self.backend, SimulatedBackend)
+        usual = self.backend.speed
+        self.backend.speed = usual and max(usual, _FAST_SPEED)
+        try:
+            await self._say(caption, 3)
+            await self._until_idle()
+        finally:
+            self.backend.speed = usual
+
+    async def _until_idle(self) -> None:
         main = self.get_default_screen()
-        guests = {vm.id for vm in main.cluster.vms if vm.node == _LOST}
-        main.board.select(None, _LOST)
-        self.backend.world.kill(_LOST)
-        await self._say(f"{_LOST} dies. Pacemaker fences it, and starts its VMs elsewhere.", 3)
-        await self._until(lambda: guests <= main.controller.session_events.marked_restarts.keys())
-        await self._say("Each guest that was rebooted says so. The key w asks why.", 4)
-        self._send(events.Key("w", "w"))
-        await self._until(lambda: self.screen is not main)
-        await self._say("What happened, and for how long each guest was down.", 9)
-        self._send(events.Key("escape", None))
+        await self._until(lambda: self.screen is main)
+        await main.wait_for_refresh()  # a confirmed operation has begun by then
+        await self._until(lambda: not main.controller.runner.under_way)
 
     def _send(self, event: events.InputEvent) -> None:
         self.call_later(super().on_event, event)
 
     async def _say(self, text: str, for_s: float) -> None:
         self._remove_captions()
+        self.clear_notifications()
         await self.screen.mount(Caption(f"{text}\n[not bold]Any key takes over."))
         await self.screen.wait_for_refresh()  # the caption takes lines, so cards may move
         await self.rest(for_s)

@@ -72,7 +72,7 @@ class SimulatedBackend(Backend):
             known = ", ".join(sorted(scenarios.SCENARIOS))
             raise BadConfiguration(f"no scenario {name!r}", fix=f"the scenarios are: {known}")
         self.world = scenarios.build(name, nodes, vms, seed, clock())
-        self._speed = speed
+        self.speed = speed
         self._living: asyncio.Task[None] | None = None
         self._looked_at = 0.0
         self._computing = 0
@@ -98,7 +98,7 @@ class SimulatedBackend(Backend):
         self._states.reopen()
         self._states.publish(self.world.cluster())
         self._looked_at = time.monotonic()
-        if self._speed:
+        if self.speed:
             self._living = asyncio.create_task(self._live(), name="simulated cluster")
 
     async def close(self) -> None:
@@ -256,7 +256,7 @@ class SimulatedBackend(Backend):
 
     async def pause(self, seconds: float) -> None:
         """Wait as long as a real cluster would take."""
-        await asyncio.sleep(seconds / self._speed if self._speed else 0)
+        await asyncio.sleep(seconds / self.speed if self.speed else 0)
 
     async def _live(self) -> None:
         while True:
@@ -268,9 +268,9 @@ class SimulatedBackend(Backend):
         simulated time runs slower, so that no event is skipped on screen."""
         now = time.monotonic()
         passed_s = now - self._looked_at
-        if self._speed > 1:
+        if self.speed > 1:
             passed_s = 0.0 if self._computing else min(passed_s, _REST_S)
-        self.world.advance(min(passed_s * self._speed, _MOST_AT_ONCE_S))
+        self.world.advance(min(passed_s * self.speed, _MOST_AT_ONCE_S))
         self._looked_at = now
         self._states.publish(self.world.cluster())
 

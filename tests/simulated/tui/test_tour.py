@@ -33,16 +33,17 @@ async def touring(journal, size, stop_at, rest_s=0.01):
 
 
 @pytest.mark.parametrize("size", [(80, 24), (132, 36)])
-async def test_it_moves_a_vm_loses_a_node_and_hands_over(journal, size):
+async def test_it_moves_refuses_a_reboot_evacuates_and_ends_well(journal, size):
     async with touring(journal, size, lambda app: False) as operator:
-        before = boots(operator)
-        await operator.until(
-            lambda: operator.backend.world.guest("web1").host == "charlie", "moved"
-        )
-        await operator.until(lambda: not operator.app.is_playing, "played")
-        assert boots(operator)["web1"] == before["web1"]
-        assert boots(operator)["web2"] == before["web2"] + 1
-        await operator.until_sees("w Why")
+        state, before = operator.backend.world.state, boots(operator)
+        homes = {name: guest.host for name, guest in state.guests.items()}
+        await operator.until(lambda: state.guests["web1"].host == "bravo", "moved", step_s=3)
+        await operator.until(lambda: state.guests["api"].host != "charlie", "left", step_s=5)
+        await operator.until(lambda: not operator.app.is_playing, "played", step_s=5)
+        assert boots(operator) == before
+        assert {name: g.host for name, g in state.guests.items()} == homes | {"web1": "bravo"}
+        assert all(node.can_host for node in operator.main.cluster.nodes)
+        assert operator.controller.health_monitor.assessment.health.worst is None
 
 
 async def test_it_reaches_the_plan_even_if_it_is_faster_than_the_screen(journal):
@@ -50,7 +51,7 @@ async def test_it_reaches_the_plan_even_if_it_is_faster_than_the_screen(journal)
         return bool(app.screen.query("#confirm:focus"))
 
     async with touring(journal, (80, 24), shows_plan, rest_s=0.001) as operator:
-        await operator.until_sees("Move web1 to charlie")
+        await operator.until_sees("Move web1 to bravo")
 
 
 async def test_a_key_takes_over_in_the_middle_of_the_drag_and_does_nothing_else(journal):

@@ -109,7 +109,7 @@ class DemoCommand(Command, click.Group):
     short_help="Try the board, or any command, on a simulated cluster.",
     examples={
         "vmferry demo": "Four nodes and 24 VMs",
-        "vmferry demo --tour": "Watch a move, the loss of a node, and why",
+        "vmferry demo --tour": "Watch a move, a refused reboot and an evacuation",
         "vmferry demo --scenario node-loss": "A node dies, is fenced, and comes back",
         "vmferry demo --scenario night why web1": "Explain what happened to web1 last night",
     },
@@ -152,7 +152,7 @@ class DemoCommand(Command, click.Group):
     metavar="NAME",
     help="What happens in the cluster; see below.",
 )
-@click.option("--tour", is_flag=True, help="Play a captioned minute, until any key takes over.")
+@click.option("--tour", is_flag=True, help="Play a captioned tour, until any key takes over.")
 @AT
 @takes_session
 @click.pass_context
