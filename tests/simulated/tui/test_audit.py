@@ -91,7 +91,7 @@ async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
 ) -> None:
     """Time stands still here: the migration does not end."""
     world = backend.world
-    async with at_the_app(backend, journal, size=(200, 40)) as operator:
+    async with at_the_app(backend, journal, size=(300, 40)) as operator:
 
         async def turns(text: str) -> None:
             await backend.refresh()
@@ -100,6 +100,7 @@ async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
         await operator.until_sees("✔ can lose any node")
         world.state.hosts["bravo"].memory_bytes //= 64
         await turns("would not fit")
+        await turns("bravo is almost out of memory")
         world.state.hosts["bravo"].memory_bytes *= 64
         await turns("✔ can lose any node")
         world.state.fencing.append(Fencing("charlie", "reboot", "failed"))
