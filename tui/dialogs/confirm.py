@@ -267,6 +267,7 @@ class ConfirmDialog(Modal[Then]):
         option.label = styled(f"{self._key_label('o')} {proposal.option or ''}")
         option.refresh(layout=True)
         self.query_one("#details", Button).label = f"{self._key_label('d')} Details"
+        self.query_one("#details").refresh(layout=True)
         await self._show_switches()
         self.query_one("#cancel", Button).label = "Cancel" if typed or enter else "Close"
         await self._show_answer()
