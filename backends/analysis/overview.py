@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from backends.model.overview import Fate, Memory, Row
-from backends.model.text import bytes_text, some_of
+from backends.model.text import bytes_text, natural, some_of
 
 _HEADINGS = {
     Fate.STOPS: ("✖", "stops", "stop"),
@@ -56,7 +56,7 @@ class Group(Struct, frozen=True):
 
 def group_rows(rows: Sequence[Row]) -> tuple[Group, ...]:
     """Group the rows by fate, the worst first."""
-    ordered = sorted(rows, key=lambda row: row.vm)
+    ordered = sorted(rows, key=lambda row: natural(row.vm))
     groups = (Group(fate, tuple(row for row in ordered if row.fate is fate)) for fate in Fate)
     return tuple(group for group in groups if group.rows)
 

@@ -9,7 +9,7 @@ from backends.analysis.hosts import why_cannot_host, why_no_libvirt, why_start_f
 from backends.analysis.op_history import places
 from backends.model.cluster import LOST, Cluster
 from backends.model.plan import Action, ActionKind
-from backends.model.text import all_of
+from backends.model.text import all_of, some_of
 
 INTERRUPTING = frozenset(
     {ActionKind.MOVE, ActionKind.RESTART, ActionKind.STOP, ActionKind.RECOVER, ActionKind.FENCE}
@@ -86,7 +86,7 @@ def shutdown_warnings(stopped: Iterable[tuple[str, float | None]]) -> Iterator[s
     for vm, limit_s in stopped:
         by_limit[limit_s].append(vm)
     for limit_s in sorted(by_limit, key=lambda each: float("inf") if each is None else each):
-        names = all_of(by_limit[limit_s])
+        names = some_of(by_limit[limit_s])
         have = "has" if len(by_limit[limit_s]) == 1 else "have"
         if limit_s is None:
             yield f"it is not known how much time {names} {have} to shut down"

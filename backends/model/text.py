@@ -129,6 +129,15 @@ def with_reason(statement: str, reason: str | None) -> str:
     return f"{statement}: {reason}"
 
 
+def natural(name: str) -> tuple[tuple[int, int, str], ...]:
+    """A sort key under which web2 comes before web10."""
+    return tuple(
+        (0, int(piece), "") if piece.isdecimal() else (1, 0, piece)
+        for piece in re.split(r"(\d+)", name.casefold())
+        if piece
+    )
+
+
 def all_of(names: Iterable[str]) -> str:
     return _joined([*names], "and")
 

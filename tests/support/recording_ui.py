@@ -45,8 +45,8 @@ class RecordingBoard:
         self.best: str | None = None
         self.marked: frozenset[str] = frozenset()
 
-    def toggle(self, vm: str) -> None:
-        self.marked ^= {vm}
+    def unmark(self, vms: Iterable[str]) -> None:
+        self.marked -= {*vms}
 
     def pick_up(self, vm: str) -> None:
         self.vms = (vm,)

@@ -50,6 +50,7 @@ _CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it aga
 _TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
 _MOST_CHANGES = 3
 _SPARE_CELLS = 6
+_CHECKBOXES_IN_SIGHT = 8
 _EDIT_KEYS = "xtf"
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
@@ -290,6 +291,7 @@ class ConfirmDialog(Modal[Then]):
         place, switches = self.query_one("#switches"), self._switches()
         shown = [each.on or self._shows_details or not each.is_detail for each in switches]
         place.display = any(shown)
+        self._table_state.checkboxes = min(sum(shown), _CHECKBOXES_IN_SIGHT)
         if len(place.children) != len(switches):
             await place.remove_children()
             await place.mount_all(_Checkbox(partial(self._turn, n)) for n in range(len(switches)))

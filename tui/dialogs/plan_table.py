@@ -22,6 +22,7 @@ from widgets.base.marks import Tone
 _TONES = {"✖": Tone.BAD, "⚠": Tone.WARN, "✔": Tone.OK}
 _OTHER_LINES = 15
 """How much of the screen is kept for the rest of the dialog."""
+_ESSENTIAL_LINES = 10
 _MOST_ROUTINE_ROWS = 8
 _LINES_OF_STOPS = 3
 _INDENT = " " * 7
@@ -36,6 +37,8 @@ class TableState:
 
     cursor: Place | None = None
     is_open: dict[Fate, bool] = field(default_factory=dict)
+    checkboxes: int = 0
+    """How many the dialog shows. They take lines from the table."""
 
 
 class PlanTable(Widget):
@@ -125,7 +128,8 @@ class PlanTable(Widget):
     def _choose_open(self, width: int) -> set[Fate]:
         """Unfold groups, the worst first, as long as every heading stays on the first screen."""
         folded = [len([*_paint_heading(each, width, is_open=False)]) for each in self._groups]
-        spare, chosen = self.app.size.height - _OTHER_LINES - sum(folded), set()
+        taken = max(_OTHER_LINES, _ESSENTIAL_LINES + self._state.checkboxes)
+        spare, chosen = self.app.size.height - taken - sum(folded), set()
         for group, height in zip(self._groups, folded, strict=True):
             needed = 1 - height + sum(len(self._wrap(row, width)) for row in group.rows)
             is_dull = group.fate.is_routine and len(group.rows) > _MOST_ROUTINE_ROWS

@@ -9,6 +9,8 @@ from functools import lru_cache
 
 from rich.cells import cell_len, set_cell_size
 
+from backends.model.text import natural
+
 ELLIPSIS = "…"
 _REPLACEMENT = "\N{REPLACEMENT CHARACTER}"
 _UNSEEN = frozenset(("Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"))
@@ -136,15 +138,6 @@ def sparkline(percents: Sequence[float | None], width: int) -> str:
 def widest(texts: Iterable[str]) -> int:
     """The width of the widest text, in cells."""
     return max(map(cell_len, texts), default=0)
-
-
-def natural(name: str) -> tuple[tuple[int, int, str], ...]:
-    """A sort key under which web2 comes before web10."""
-    return tuple(
-        (0, int(piece), "") if piece.isdecimal() else (1, 0, piece)
-        for piece in re.split(r"(\d+)", name.casefold())
-        if piece
-    )
 
 
 @lru_cache(maxsize=4)

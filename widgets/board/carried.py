@@ -18,10 +18,9 @@ from textual.geometry import Offset, Region
 from backends.model.cluster import Node
 from backends.model.migration import Estimate
 from backends.model.plan import VerdictKind
-from backends.model.text import bytes_text, change_text, percent_of, span_text
+from backends.model.text import bytes_text, change_text, natural, percent_of, span_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import Tone, load_tone, verdict_mark
-from widgets.base.text import natural
 from widgets.board.cards import paint_card
 from widgets.board.headers import ground_of, tone_of
 from widgets.board.overlays import drag_text

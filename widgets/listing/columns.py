@@ -11,7 +11,7 @@ from backends.analysis.moves.mobility import UNKNOWN, Mobility
 from backends.model.cluster import VM, HypervisorState, Migration, Node
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN as NO_NUMBER
-from backends.model.text import bytes_text, percent_of, percent_text
+from backends.model.text import bytes_text, natural, percent_of, percent_text
 from widgets.base.lines import Span
 from widgets.base.marks import (
     GRADE_MARKS,
@@ -25,7 +25,6 @@ from widgets.base.marks import (
     load_tone,
     state_mark,
 )
-from widgets.base.text import natural
 
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
 

@@ -15,7 +15,7 @@ from backends.model.migration import Estimate
 from backends.model.overview import Fate, Memory, Overview, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.model.text import bytes_text, rate_text
+from backends.model.text import bytes_text, rate_text, some_of
 from backends.operations.core.proposal import AnyProposal, Level, P, Proposal, Remark
 
 _MIGRATING = (Fate.LIVE, Fate.BUSY, Fate.RETURNS)
@@ -41,6 +41,7 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
         overview=Overview(rows, proposal.node_rows, memory),
         overfilled=tuple(dict.fromkeys((*proposal.overfilled, *overfilled))),
         effects=(
+            *_name_bystanders(proposal),
             *(each for each in proposal.effects if each.vm not in listed),
             *dict.fromkeys(_list_side_effects(proposal, rows)),
         ),
@@ -62,6 +63,13 @@ def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
     if not rows and not proposal.node_rows:
         return proposal
     return replace(proposal, overview=Overview(rows, proposal.node_rows))
+
+
+def _name_bystanders(proposal: AnyProposal) -> Iterator[Remark]:
+    """Name the stops that nobody asked for, which would be lost among those that were."""
+    others = [vm for vm in proposal.stopped if vm not in proposal.requested]
+    if others and proposal.requested:
+        yield Remark(f"This also stops {some_of(others)}", Level.HARM)
 
 
 def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:

@@ -6,6 +6,8 @@ import pytest
 
 from backends.model.errors import Refused
 from backends.model.overview import Fate, PlanEdits, Row
+from backends.model.replace import replace
+from backends.operations.core.overview import add_overview
 from backends.operations.core.proposal import Consent, Context
 from backends.operations.move.proposal import propose_move, propose_moves
 from backends.operations.runner import run_proposal
@@ -54,3 +56,9 @@ async def test_the_memory_afterwards_is_what_the_plan_has_said(backend, journal)
     assert len(proposal.overview.memory) > 1
     for each in proposal.overview.memory:
         assert each.total - each.free_after == backend.cluster.node(each.node).memory_used_bytes
+
+
+async def test_a_stop_that_was_not_requested_is_the_headline(backend, journal):
+    proposal = await propose_move(Context(backend, journal), VMS, "bravo")
+    draft = replace(proposal, stopped=(*VMS, "mail"), requested=VMS)
+    assert add_overview(backend.cluster, draft).effects[0].text == "This also stops mail"

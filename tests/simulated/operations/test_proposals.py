@@ -311,7 +311,7 @@ async def test_an_evacuation_without_live_moves_claims_no_duration(journal, caps
     async with backend:
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
     for shown in both_texts(proposal, capsys):
-        assert "about 0 s" not in shown and "(alpha: it is in standby)" in shown
+        assert "about 0 s" not in shown and "(alpha is in standby)" in shown
 
 
 async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journal):
