@@ -195,7 +195,7 @@ class ChangeAction:
     """Makes the `Change` that is meant for the marked VMs, or else for the selection."""
 
     def __init__(self, services: Services, offered: OfferedChange) -> None:
-        self._services, self._runner, self._queue = services, services.runner, services.queue
+        self._board, self._runner, self._queue = services.board, services.runner, services.queue
         self._spec = offered.spec
         self._kinds = offered.kinds
 
@@ -220,7 +220,10 @@ class ChangeAction:
         firsts = (_meant(backend.cluster, chosen, self._spec, (kind,)) for kind in self._kinds)
         kinds = [each.kind for each in firsts if isinstance(each, Change)]
         kinds = kinds if names[1:] else kinds[:1]
-        variants, start = _list_variants(kinds), partial(start_and_unmark, self._services, names)
+        variants, start = (
+            _list_variants(kinds),
+            partial(start_and_unmark, self._runner, self._board, names),
+        )
         editor = PlanEditor(self._runner)
 
         async def make(variant: int) -> Confirmation:

@@ -8,13 +8,13 @@ from backends.model.cluster import Cluster
 from backends.operations.move.clear import find_abandoned, propose_clear, propose_clears
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
+from tui.actions.move import DragBoard
 from tui.actions.plan_editor import PlanEditor
-from tui.actions.services import Services
 from tui.dialogs.content import (
     Confirmation,
 )
 from tui.dialogs.proposal import proposal_dialog
-from tui.session.runner import NO_VM
+from tui.session.runner import NO_VM, ActionRunner
 from widgets.base.selection import Selection
 
 CLEAR = ActionSpec(
@@ -30,8 +30,8 @@ CLEAR = ActionSpec(
 class ClearAction:
     """Removes the constraints that moves left on a VM, whoever made the moves."""
 
-    def __init__(self, services: Services) -> None:
-        self._services, self._runner = services, services.runner
+    def __init__(self, runner: ActionRunner, board: DragBoard) -> None:
+        self._runner, self._board = runner, board
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         vms = filter(None, map(cluster.vm, CLEAR.names(chosen)))
@@ -48,7 +48,7 @@ class ClearAction:
             self._runner.warn(reason)
             return
         vms = CLEAR.names(chosen)
-        start = partial(start_and_unmark, self._services, vms)
+        start = partial(start_and_unmark, self._runner, self._board, vms)
         editor = PlanEditor(self._runner)
 
         async def make(_variant: int) -> Confirmation:

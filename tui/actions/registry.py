@@ -56,7 +56,7 @@ ACTIONS = (
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),
-    Registration(CLEAR, ClearAction),
+    Registration(CLEAR, lambda g: ClearAction(g.runner, g.board)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
     Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),

@@ -51,7 +51,7 @@ SETUPS = (
 
 class SetupAction:
     def __init__(self, setup: Setup, services: Services) -> None:
-        self._services = services
+        self._board = services.board
         self._spec, self._propose = setup.spec, setup.propose
         self._runner, self._queue, self._doctor = services.runner, services.queue, services.doctor
 
@@ -73,11 +73,13 @@ class SetupAction:
     ) -> Confirmation:
         self._queue.require_free(alone=True)
         if names[1:]:  # only a fix takes marks
-            start = partial(start_and_unmark, self._services, names, then=self._doctor.examine)
+            start = partial(
+                start_and_unmark, self._runner, self._board, names, then=self._doctor.examine
+            )
             return editor.dialog(await propose_fits(editor.context, names), start)
         return proposal_dialog(await self._propose(self._runner.context, names[0]), self._start)
 
     def _start(self, proposal: AnyProposal) -> None:
-        self._services.board.unmark([proposal.name])
+        self._board.unmark([proposal.name])
         action = replace(running_action(proposal), vms=(proposal.name,))
         self._runner.start(proposal, self._doctor.examine, action)

@@ -132,7 +132,7 @@ async def test_a_migration_is_aborted_and_the_guest_not_restarted(
 async def test_constraints_are_cleared_where_there_are_any(
     table: Table, backend: SimulatedBackend
 ) -> None:
-    clearing = ClearAction(table.runner)
+    clearing = ClearAction(table.runner, table.board)
     assert not clearing.suits(backend.cluster, VM)
     clearing.begin(VM)
     assert table.ui.said == ["no move has left a constraint on web1"]
@@ -176,7 +176,7 @@ async def test_without_anything_highlighted_each_says_what_to_select(
     checking = ChecklistAction(table.runner, shown.append)
     for act in (
         checking,
-        ClearAction(table.runner),
+        ClearAction(table.runner, table.board),
         RescueAction(table.runner, table.queue, abort_or_recover),
         table.moving,
     ):
