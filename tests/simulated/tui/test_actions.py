@@ -70,7 +70,7 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
 
 
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
-    evacuating = EvacuateAction(table.runner, table.queue)
+    evacuating = EvacuateAction(table.runner, table.queue, table.doctor)
     returning = EndStandbyAction(table.runner, queue=table.queue, seen={})
     node = Selection(node=elsewhere(backend, "web1"))
     cluster = backend.cluster
@@ -182,7 +182,7 @@ async def test_without_anything_highlighted_each_says_what_to_select(
     ):
         assert act.objection(Selection()) == "Select a VM first."
         act.begin(Selection())
-    evacuating = EvacuateAction(table.runner, table.queue)
+    evacuating = EvacuateAction(table.runner, table.queue, table.doctor)
     assert evacuating.objection(Selection()) == "Select a node first."
     evacuating.begin(Selection())
     assert table.ui.said == [*["Select a VM first."] * 4, "Select a node first."]
