@@ -60,3 +60,5 @@ class Problem(Struct, frozen=True):
     key: str
     text: str
     passes: bool = False
+    lost_vm: str | None = None
+    """The VM that the failure of a node would leave down."""

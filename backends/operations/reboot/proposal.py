@@ -13,7 +13,7 @@ from backends.model.change import Change
 from backends.model.errors import Refused
 from backends.model.overview import Fate, Row
 from backends.model.plan import Action, ActionKind
-from backends.model.reboot import Pause
+from backends.model.reboot import Pause, Problem
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.run import make_change
@@ -42,6 +42,7 @@ from backends.operations.reboot.run import (
 )
 
 NAME = "rolling reboot"
+_MOST_FAILOVER_WARNINGS = 4
 _DOING = "rebooting the nodes one after the other"
 _PAUSES = {
     Pause.BEFORE.value: "vmferry pauses each time a node is empty",
@@ -68,11 +69,25 @@ async def propose_reboot(
     draft = replace(
         draft,
         effects=(summary, *draft.effects),
-        warnings=(*draft.warnings, *(problem.text for problem in plan.problems)),
+        warnings=(*draft.warnings, *_summarize(plan.problems)),
+        risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
         refusal=None if plan.turns else "no node can be rebooted",
         hazard=f"{verb} {nodes}",
     )
     return await complete(draft)
+
+
+def _find_folded(problems: Sequence[Problem]) -> list[Problem]:
+    """Return the failover problems of single VMs, if they would drown the other warnings."""
+    of_vms = [each for each in problems if each.lost_vm]
+    return of_vms if len(of_vms) > _MOST_FAILOVER_WARNINGS else []
+
+
+def _summarize(problems: Sequence[Problem]) -> Iterator[str]:
+    folded = _find_folded(problems)
+    yield from (each.text for each in problems if each not in folded)
+    if vms := [*dict.fromkeys(each.lost_vm for each in folded if each.lost_vm)]:
+        yield f"if a node failed, {some_of(vms)} might not be recovered; see `vmferry audit`"
 
 
 def _describe_order(plan: RollingRebootPlan, dc: str | None) -> str:

@@ -61,7 +61,7 @@ def _of_loss(report: LossReport) -> Iterator[Problem]:
         text = (
             f"if {report.loss} failed, {each.vm} {each.fate.conditional}{f': {why}' if why else ''}"
         )
-        yield Problem(f"{each.vm} without {report.loss}", text)
+        yield Problem(f"{each.vm} without {report.loss}", text, lost_vm=each.vm)
 
 
 def _of_doctor(report: doctor.Report) -> Iterator[Problem]:

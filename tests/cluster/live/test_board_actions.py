@@ -176,7 +176,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         await operator.press("b")
         with hurried(lab):
             home = ("app1", *BOTH)
-            await operator.confirm(*(rf"LIVE +{vm} → charlie" for vm in home))
+            await operator.confirm(*(rf"{vm} +\w+ → charlie" for vm in home))
             await operator.press("t")
             await operator.sees("✔ finished.*3 of 3 done")
         await until(lambda: not operator.app.screen.controller.runner.under_way, "the end")

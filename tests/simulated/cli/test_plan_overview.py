@@ -53,3 +53,8 @@ def test_a_terminal_asks_for_the_word(vmferry, monkeypatch, word, code):
     monkeypatch.setattr("tui.cli.runner.consent.can_ask", lambda: True)
     monkeypatch.setattr("tui.cli.runner.consent.ask", ask)
     assert vmferry("evacuate", "charlie", on=crowded()).code == code
+
+
+def test_a_rolling_reboot_has_one_warning_for_all_vms_without_failover(vmferry):
+    short = vmferry("rolling-reboot", "bravo", "--allow-reboot", "--dry-run", on=crowded()).out
+    assert short.count("warning: if ") == 1 and "`vmferry audit`" in short
