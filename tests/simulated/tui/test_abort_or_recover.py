@@ -119,7 +119,7 @@ async def test_where_neither_guard_nor_abort_is_possible_the_way_that_is_left_is
     async with at_the_app(backend, journal) as operator:
         await operator.until_sees("neither guarded")
         await operator.press("a")
-        await operator.until_sees("allow more downtime: then")
+        await operator.until_sees("allow more downtime, so")
         await operator.press("escape")
         await operator.press("D")
         await operator.until_sees("during switch-over")

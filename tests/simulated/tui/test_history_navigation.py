@@ -209,7 +209,7 @@ async def test_why_tells_who_began_it_and_what_would_have_saved_the_guest(
     await ask_why(operator, "timed out")
     assert "(by bob with crm_resource on alpha)" in read(operator)
     assert (
-        "with on-fail=block on its migrate_to and migrate_from: Pacemaker would have done nothing"
+        "with on-fail=block on its migrate_to and migrate_from: Pacemaker would have left it"
         in read(operator)
     )
 
