@@ -69,4 +69,4 @@ def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
     allow = commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
     yield Step(f"do not abort the migration, because {barred.option}")
     text = f"on {migration.source}, let it finish with a pause of up to {pause_ms / 1000:g} s"
-    yield Step(text, shlex.join(allow.argv), "D")
+    yield Step(text, str(allow), "D")

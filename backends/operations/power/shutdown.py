@@ -17,7 +17,7 @@ from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER, NodeMark
-from backends.model.text import all_of, some_of
+from backends.model.text import all_of, some_of, with_reason
 from backends.operations.core.completion import complete
 from backends.operations.core.marks import new_owner
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
@@ -208,7 +208,7 @@ async def _run(proposal: Proposal[ShutdownPlan], run: Run) -> None:
         if not run.cluster.shutdown and not isinstance(error, WorkflowFailed):
             raise
         raise WorkflowFailed(
-            f"the shutdown has ended early{shutdown.progress}: {error.text}",
+            with_reason(f"the shutdown has ended early{shutdown.progress}", error.text),
             fix=f"{error.fix or 'resolve that'}, then repeat the shutdown; "
             f"`{START_CLUSTER}` reverts it",
         ) from error

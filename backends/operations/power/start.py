@@ -19,7 +19,7 @@ from backends.model.overview import Fate, Row
 from backends.model.plan import ActionKind, Command
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
-from backends.model.text import all_of, some_of, span_text
+from backends.model.text import all_of, some_of, span_text, with_reason
 from backends.operations.core.completion import complete
 from backends.operations.core.copies import rule_out_copies
 from backends.operations.core.facts import Judgement, confirm_facts
@@ -158,7 +158,7 @@ async def _run(proposal: Proposal[StartPlan], run: Run) -> None:
         if is_unchanged or not run.cluster.shutdown:
             raise
         raise WorkflowFailed(
-            f"the start is incomplete: {error.text}",
+            with_reason("the start is incomplete", error.text),
             fix=f"{error.fix or 'resolve that'}, then repeat `{START_CLUSTER}`",
         ) from error
 

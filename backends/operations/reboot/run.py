@@ -35,6 +35,7 @@ from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.model.text import with_reason
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
 from backends.operations.core.closing import ClosingCheck
@@ -226,9 +227,9 @@ class _Round:
             first = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
             steps += [first] if first is not None and first not in error.text else []
         before = "".join(f"{step}; then " for step in steps)
+        stopped = f"the rolling reboot has stopped{f' at {node}' if node else ''}"
         raise WorkflowFailed(
-            f"the rolling reboot has stopped{f' at {node}' if node else ''}: {error.text}. "
-            f"Now {standing(cluster, self._entry)}",
+            f"{with_reason(stopped, error.text)}. Now {standing(cluster, self._entry)}",
             fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         ) from error
 

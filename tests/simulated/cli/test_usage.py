@@ -81,7 +81,7 @@ def test_an_error_is_two_lines_and_its_exit_code(
     vmferry: Vmferry, command: list[str], kind: type[VmferryError], code: int
 ) -> None:
     error = kind("what failed", where="alpha", fix="what to do")
-    ended = vmferry(*command, on=failing(error))
+    ended = vmferry(*command, "--host", "alpha", on=failing(error))
     assert (ended.code, ended.out) == (code, "")
     assert ended.err == "vmferry: alpha: what failed\n  → what to do\n"
 
