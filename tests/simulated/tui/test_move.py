@@ -217,7 +217,7 @@ async def test_a_refusal_names_the_vm_that_has_to_stay_apart(
         await operator.pick_up("db-replica")
         await operator.type(vm_of(operator, "db-primary").node or "")
         await operator.press("enter")
-        await operator.until_sees("anti-colocated with db-primary")
+        await operator.until_sees("db-primary, which runs there")
 
 
 async def test_read_only_shows_the_plan_and_offers_nothing(journal: Journal) -> None:
