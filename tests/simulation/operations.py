@@ -248,6 +248,19 @@ _LISTED = {
     "restart": Operation(
         "restart {vm} --allow-reboot", lambda s, r: s.guests[r.vm].boots > 1, bare=(_STOP, _START)
     ),
+    "stop-several": Operation(
+        f"stop {{vm}},{NEIGHBOUR} --allow-reboot",
+        lambda s, r: not (s.guests[r.vm].host or s.guests[NEIGHBOUR].host),
+        _ROLE,
+        bare=(_STOP, _STOP.replace("{vm}", NEIGHBOUR)),
+        needs_all_vms=True,
+    ),
+    "restart-several": Operation(
+        f"restart {{vm}},{NEIGHBOUR} --allow-reboot",
+        lambda s, r: s.guests[r.vm].boots > 1 and s.guests[NEIGHBOUR].boots > 1,
+        bare=(_STOP, _START),
+        needs_all_vms=True,
+    ),
     "ban": Operation(
         "ban {vm} {source}",
         lambda s, r: s.guests[r.vm].host != r.source,

@@ -1,0 +1,37 @@
+"""Commands for several VMs at once."""
+
+import pytest
+
+from lab.pace import hurried
+from support.engine.copies import epoch, rest
+from support.engine.operator import DONE
+from support.engine.tally import Cause
+from support.waiting import PATIENCE_S
+
+VMS = ("web1", "web2")
+
+
+def test_two_vms_stop_in_one_write_and_start_again(operator, aftermath, lab):
+    before = epoch(lab)
+    operator.run("stop", ",".join(VMS), "--yes").expect(DONE)
+    assert epoch(lab) == before + 1
+    assert lab.cluster.placement().keys().isdisjoint(VMS)
+    operator.run("start", ",".join(VMS), "--yes").expect(DONE)
+    assert lab.cluster.placement().keys() >= {*VMS}
+    aftermath.check_harm(VMS, Cause.CONFIRMED)
+
+
+@pytest.mark.variant
+def test_vms_go_home_after_a_failover_that_vmferry_did_not_see(operator, aftermath, lab):
+    lab.run("bravo", "stonith_admin", "--reboot", "alpha")
+    lab.wait(
+        lambda: all(lab.where(vm) not in (None, "alpha") for vm in VMS), PATIENCE_S, "failed over"
+    )
+    lab.wait_online("alpha")
+    rest(lab)
+    aftermath.check_harm(VMS, Cause.POWER)
+    aftermath.begin()
+    with hurried(lab):
+        operator.run("failback", "alpha", "--yes").expect(DONE)
+    assert {lab.where(vm) for vm in VMS} == {"alpha"}
+    aftermath.check()
