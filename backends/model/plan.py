@@ -275,6 +275,12 @@ class Verdict(Struct, frozen=True):
         where = f" to {self.returns_to}" if self.kind is VerdictKind.RETURNS else ""
         return f"{self.kind.value}{where}{', NOT CHECKED' if self.not_checked else ''}"
 
+    @property
+    def returning(self) -> tuple[str, ...]:
+        """Return the VMs that would leave `node` again once their constraints are removed."""
+        leaving = {each.resource for each in self.actions if each.source == self.node}
+        return tuple(vm for vm in self.vms if vm in leaving) if self.returns_to else ()
+
     def no_worse_than(self, other: Verdict) -> bool:
         """Return whether this verdict has no effect beyond those of the other verdict."""
         return (

@@ -16,7 +16,6 @@ from backends.model.errors import VmferryError
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from backends.model.text import all_of
 from backends.operations.core.measurements import estimate_migrations
 from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
@@ -176,24 +175,26 @@ class MoveAction:
         self._board.show_verdicts(verdicts, best_target(cluster, verdicts) if complete else None)
 
     def dropped(self, vms: tuple[str, ...], node: str) -> None:
-        """Propose the move. If the VMs would return, its constraint is kept by default."""
+        """Propose the move. VMs that would return keep their constraints by default."""
         self.put_back()
         choices = Choices()
         editor = PlanEditor(self._runner, self._doctor.examine)
-        homes: set[str] = set()
+        returning: set[str] = set()
 
         async def make(variant: int) -> Confirmation:
-            options = MoveOptions(protect="protect" in choices, keep="keep" in choices)
+            options = MoveOptions(
+                protect="protect" in choices, keep="keep" in choices, only=frozenset(returning)
+            )
             async with self._measuring:
                 proposal = await propose_move(editor.context, vms, node, options)
-            if not homes:
-                homes.update(each.returns_to for each in proposal.verdicts if each.returns_to)
-                if homes:
+            if not returning:
+                returning.update(vm for each in proposal.verdicts for vm in each.returning)
+                if returning:
                     choices.tick("keep")
                     return await make(variant)
             elif options.keep:
                 text = (
-                    f"Pacemaker would undo this move in favour of {all_of(sorted(homes))}, so its "
+                    f"Pacemaker would undo this move of {names(sorted(returning))}, so its "
                     "constraint is kept. To remove it later, press c on the card."
                 )
                 proposal = replace(proposal, warnings=(text, *proposal.warnings))

@@ -293,7 +293,7 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
 
 def how_to_keep(verdict: Verdict) -> Iterator[str]:
     if verdict.returns_to is not None:
-        names = all_of(verdict.vms)
+        names = all_of(verdict.returning or verdict.vms)
         yield (
             f"to keep {names} on {verdict.node}, keep the constraint of the move (k in the "
             "dialog, migrate --keep)"

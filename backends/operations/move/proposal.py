@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import groupby
 
 from msgspec import Struct
 
@@ -39,6 +40,11 @@ class MoveOptions(Struct, frozen=True):
     """Keep the constraint of the move."""
     undoes: float | None = None
     """When the action began that these moves take back."""
+    only: frozenset[str] = frozenset()
+    """The VMs that `keep` applies to, if not to all."""
+
+    def keeps(self, vm: str) -> bool:
+        return self.keep and (vm in self.only or not self.only)
 
 
 MoveProposal = Proposal[MoveOptions]
@@ -83,7 +89,7 @@ async def propose_moves(
         rows=tuple(rows),
         editable=Editable.NOTHING if is_single else Editable.ALL,
     )
-    verdicts = await _apply_edits(context, verdicts, context.edits)
+    verdicts = await _apply_edits(context, verdicts, context.edits, options)
     whole = await _propose(blank, verdicts)
     if not whole.overfilled or whole.overview is None:
         return whole
@@ -97,29 +103,35 @@ async def propose_moves(
         replace(
             blank, context=whole.context, label="Move the others", rows=(*blank.rows, *staying)
         ),
-        await _apply_edits(context, verdicts, PlanEdits(names)),
+        await _apply_edits(context, verdicts, PlanEdits(names), options),
     )
     is_possible = part.refusal is None and names.isdisjoint(a.resource for a in part.actions)
     return replace(whole, fallback=part if is_possible else None)
 
 
 async def _apply_edits(
-    context: Context, verdicts: Sequence[Verdict], edits: PlanEdits
+    context: Context, verdicts: Sequence[Verdict], edits: PlanEdits, options: MoveOptions
 ) -> list[Verdict]:
-    """Ask the scheduler again about each verdict that the edits change."""
+    """Ask the scheduler again about each verdict that the edits change. VMs that keep their
+    constraints get another verdict than those that do not."""
+
+    async def judge(vms: Sequence[str], node: str) -> Verdict:
+        return (await context.backend.plan(vms, node, keep=options.keeps(vms[0]))).verdict
+
     cluster, edited = context.backend.cluster, []
     for verdict in verdicts:
-        by_target: dict[str, list[str]] = {}
+        alike: dict[tuple[str, bool], list[str]] = {}
         for vm in verdict.vms:
             if vm not in edits.left_out:
-                by_target.setdefault(edits.targets.get(vm, verdict.node), []).append(vm)
-        for node, vms in by_target.items():
+                target = edits.targets.get(vm, verdict.node)
+                alike.setdefault((target, options.keeps(vm)), []).append(vm)
+        for (node, _), vms in alike.items():
             is_same = (tuple(vms), node) == (verdict.vms, verdict.node)
-            edited.append(verdict if is_same else (await context.backend.plan(vms, node)).verdict)
+            edited.append(verdict if is_same else await judge(vms, node))
     planned = {vm for each in edited for vm in each.vms}
     for vm, node in edits.targets.items():
         if vm not in planned and require_vm(cluster, vm).node != node:
-            edited.append((await context.backend.plan([vm], node)).verdict)
+            edited.append(await judge([vm], node))
     return edited
 
 
@@ -131,7 +143,7 @@ async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProp
     tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
     proposal = await complete(_draft(blank, verdicts, tied))
     cluster = context.backend.cluster
-    plans = [make_plan(cluster, verdict, keep=options.keep) for verdict in proposal.verdicts]
+    plans = [make_plan(cluster, e, keep=options.keeps(e.vms[0])) for e in proposal.verdicts]
     steps = (*proposal.steps, *(step for plan in plans for step in plan.steps))
     if any(verdict.expected_failures for verdict in proposal.verdicts):
         proposal = replace(proposal, label="Try anyway")
@@ -141,7 +153,7 @@ async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProp
     return replace(proposal, steps=() if proposal.refusal else steps, label=label)
 
 
-def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Iterable[str]) -> MoveProposal:
+def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[str]) -> MoveProposal:
     context, options, cluster = blank.context, blank.plan, blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
@@ -162,11 +174,13 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Iterable[str]
     protected = tuple(targets) if options.protect else ()
     first = protections(vms) if options.protect else ()
     rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
-    sent = move_commands(
-        expect_protection(context, targets, permanent=options.protect),
-        targets,
-        alone={*rebooted, *tied},
-        keep=options.keep,
+    expected = expect_protection(context, targets, permanent=options.protect)
+    sent = tuple(
+        command
+        for keep, names in groupby(targets, options.keeps)
+        for command in move_commands(
+            expected, {vm: targets[vm] for vm in names}, alone={*rebooted, *tied}, keep=keep
+        )
     )
     return replace(
         draft,
@@ -175,7 +189,11 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Iterable[str]
         audited=PlannedMoves(targets, sent),
         warnings=(
             *(text for verdict in verdicts for text in how_to_keep(verdict)),
-            *(text for vm in vms for text in describe(vm, targets[vm.id], keep=options.keep)),
+            *(
+                text
+                for vm in vms
+                for text in describe(vm, targets[vm.id], keep=options.keeps(vm.id))
+            ),
         ),
         steps=tuple(command.purpose for command in first),
     )
@@ -206,7 +224,12 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
         for each in proposal.verdicts
     )
     return tuple(
-        replace(move, keep=options.keep, permanent=options.keep, undoes=options.undoes)
+        replace(
+            move,
+            keep=options.keeps(move.vm),
+            permanent=options.keeps(move.vm),
+            undoes=options.undoes,
+        )
         for verdict in verdicts
         for move in confirmed(verdict)
     )

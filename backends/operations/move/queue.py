@@ -332,7 +332,7 @@ class MoveQueue:
                 raise
             vm = require_vm(run.safeguards.apply_to(run.cluster), item.vm)
             alone = plan.reboots or needs_own_batch(vm) or vm.id in run.safeguards.tied
-            if plans and alone:
+            if plans and (alone or plan.keep != plans[0].keep):
                 break
             plans.append(plan)
             if alone:

@@ -105,3 +105,19 @@ async def test_a_dropped_vm_that_would_return_stays_by_default(backend, journal)
         await operator.press("enter")
         await there(operator)
         assert preferred(operator) == ["charlie"]
+
+
+async def test_of_several_dropped_vms_only_one_that_would_return_is_pinned(backend, journal):
+    backend.world.guest("web1").preferences["alpha"] = 500
+    backend.world.state.configured()
+    async with at_the_app(backend, journal) as operator:
+        for vm in ("vpn", "web1"):
+            operator.board.select(vm)
+            await operator.press("x")
+        await operator.drag("web1", "charlie")
+        await operator.until_sees("would undo this move of web1,")
+        await operator.press("enter")
+        await there(operator)
+        await operator.until(lambda: not operator.controller.runner.under_way, "ended")
+        other = backend.cluster.vm("vpn")
+        assert (preferred(operator), other.node, other.constraints) == (["charlie"], "charlie", ())
