@@ -14,12 +14,15 @@ start_libvirtd() {
   pidof libvirtd >/dev/null && return
   setsid /usr/sbin/libvirtd -d -l -f /etc/libvirt/libvirtd.conf -p /run/libvirtd.pid >>/var/log/libvirtd.out 2>&1
 }
-start_cluster() {
+start_corosync() {
   pidof corosync >/dev/null || /usr/sbin/corosync >>/var/log/corosync.out 2>&1
   if grep -q 'model: net' /etc/corosync/corosync.conf && ! pidof corosync-qdevice >/dev/null; then
     mkdir -p /run/corosync-qdevice
     /usr/sbin/corosync-qdevice >>/var/log/corosync.out 2>&1
   fi
+}
+start_cluster() {
+  start_corosync
   pidof pacemakerd >/dev/null && return
   PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none \
     setsid /usr/sbin/pacemakerd >>/var/log/pacemakerd.out 2>&1 &
