@@ -244,7 +244,7 @@ class ConfirmDialog(Modal[Then]):
         async with place.batch():
             await place.remove_children()
             await place.mount_all(
-                PlanTable(line.rows, self._table_state)
+                PlanTable(line.rows, self._table_state, is_brief=line.is_brief)
                 if isinstance(line, Table)
                 else line.widget()
                 for line in lines

@@ -98,6 +98,8 @@ class Table(Line):
     """The VMs of a plan. The dialog shows the rows, and compares the text."""
 
     rows: tuple[Row, ...] = field(default=(), compare=False)
+    is_brief: bool = False
+    """Whether routine rows stay folded, because the lines below matter more."""
 
 
 @dataclass(frozen=True, slots=True)

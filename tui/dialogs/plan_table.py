@@ -48,8 +48,9 @@ class PlanTable(Widget):
     class Moved(Message):
         """The selection has changed."""
 
-    def __init__(self, rows: tuple[Row, ...], state: TableState) -> None:
+    def __init__(self, rows: tuple[Row, ...], state: TableState, *, is_brief: bool) -> None:
         super().__init__()
+        self._most_routine_rows = 0 if is_brief else _MOST_ROUTINE_ROWS
         self._groups = group_rows(rows)
         self._columns = dict(ChainMap(*(align_rows(each.rows) for each in self._groups)))
         self._state = state
@@ -132,7 +133,7 @@ class PlanTable(Widget):
         spare, chosen = self.app.size.height - taken - sum(folded), set()
         for group, height in zip(self._groups, folded, strict=True):
             needed = 1 - height + sum(len(self._wrap(row, width)) for row in group.rows)
-            is_dull = group.fate.is_routine and len(group.rows) > _MOST_ROUTINE_ROWS
+            is_dull = group.fate.is_routine and len(group.rows) > self._most_routine_rows
             fits = needed <= spare and not is_dull
             spare -= needed if fits else 0
             has_cursor = group is self._group and not isinstance(self._state.cursor, Fate)

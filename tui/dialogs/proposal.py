@@ -143,7 +143,7 @@ def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
 def _table(overview: Overview) -> Iterator[Line]:
     if overview.rows:
         text = "\n".join(sorted(map(describe_row, overview.rows)))
-        yield Table(Content(text), rows=overview.rows)
+        yield Table(Content(text), rows=overview.rows, is_brief=bool(overview.nodes))
 
 
 def _nodes(overview: Overview) -> Iterator[Line]:
