@@ -54,7 +54,7 @@ def audit_change(
     before: Audit, after: Audit, now: float, when: str, standby: Collection[str] = ()
 ) -> AuditChange:
     """The losses that would leave more VMs down after a plan, and those that would leave none any
-    more. The sentences begin with `when`. `standby`: the nodes that the plan takes out of service,
+    more. `when`: such as "afterwards". `standby`: the nodes that the plan takes out of service,
     which is no way to survive their loss."""
     down = {report.loss.nodes: {each.vm for each in report.down} for report in before.reports}
     # Without quorum all VMs are down, wherever they are.
@@ -71,7 +71,9 @@ def audit_change(
     mended = [report for report in mended if report.loss.nodes not in lasting]
     warnings, improvements = [], []
     if worse:
-        warnings.append(f"{when} the cluster cannot lose {_listed(worse)}: {_worst(worse[0], now)}")
+        first, *others = worse
+        more = f"; {_listed(others)} must not fail either" if others else ""
+        warnings.append(f"if {first.loss} failed {when}, {_worst(first, now)}{more}")
     # A memory shortage that cannot be measured any more is not mended.
     if mended and (after.is_memory_known or not before.is_memory_known):
         nodes = "any node" if after.is_survived and not lasting else _listed(mended)

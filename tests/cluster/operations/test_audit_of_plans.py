@@ -39,6 +39,6 @@ async def test_plan_reports_when_a_move_breaks_or_restores_failover(
             assert (await audit(backend)).reports == predicted.reports
     there, back = said
     (warning,) = there.warnings
-    assert warning.startswith("afterwards the cluster cannot lose bravo: db1 would not come back (")
+    assert warning.startswith("if bravo failed afterwards, db1 would not come back (")
     assert back.improvements == ("afterwards the cluster can lose any node again",)
     assert there.improvements == back.warnings == ()

@@ -27,7 +27,7 @@ def test_vms_go_home_after_a_failover_that_vmferry_did_not_see(operator, afterma
     lab.wait(
         lambda: all(lab.where(vm) not in (None, "alpha") for vm in VMS), PATIENCE_S, "failed over"
     )
-    lab.wait_online("alpha")
+    lab.wait_online()
     rest(lab)
     aftermath.check_harm(VMS, Cause.POWER)
     aftermath.begin()

@@ -163,7 +163,7 @@ def test_a_plan_warns_that_it_takes_the_memory_for_a_loss(vmferry: Vmferry) -> N
 
     assert vmferry("audit", on=tight()).code == 0
     said = vmferry("preview", "web1", "charlie", on=tight()).out
-    assert "warning: afterwards the cluster cannot lose bravo: " in said
+    assert "warning: if bravo failed afterwards, " in said
     assert "it needs 4 GiB, but charlie would have only 1 GiB left" in said
 
 
@@ -171,7 +171,7 @@ def test_an_evacuation_warns_which_node_must_not_fail_meanwhile(vmferry: Vmferry
     backend = healthy()
     backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", "charlie"))
     said = vmferry("evacuate", "alpha", "--dry-run", "--allow-reboot", on=backend).out
-    assert "warning: with alpha in standby the cluster cannot lose bravo" in said
+    assert "warning: if bravo failed with alpha in standby, " in said
     assert "(banned from charlie; alpha is in standby)" in said
 
 
