@@ -92,8 +92,9 @@ def test_killed_shutdown_is_repeated_and_a_colleagues_start_waits_for_a_late_nod
 def test_shutdown_and_start_work_on_a_node(settled_lab: Lab) -> None:
     lab = settled_lab
     with comes_back_as_it_was(lab):
-        print(lab.run("alpha", "sh", "-c", '"$@" 2>&1', "sh", PROGRAM, *SHUT_DOWN, check=False))
+        said = lab.run("alpha", "sh", "-c", '"$@" 2>&1', "sh", PROGRAM, *SHUT_DOWN, check=False)
+        assert "vmferry ends with alpha" in said, said
         wait_until_off(lab)
         for node in lab.nodes:
             boot_without_cluster(lab, node)
-        print(lab.run("bravo", PROGRAM, *START))
+        lab.run("bravo", PROGRAM, *START)
