@@ -8,7 +8,8 @@ import inspect
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend, World
+from backends.backend import CommandResult
+from backends.clusters.simulated import SimulatedBackend, World, commands
 from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.probes import config_file
 from backends.clusters.simulated.state import Stage
@@ -119,6 +120,27 @@ async def test_pacemaker_stops_before_corosync_and_the_own_node_goes_last(site):
     units = [text.split()[1] for text in list_sent(ended, "stop pacemaker", "stop corosync")]
     assert units == 3 * ["pacemaker"] + 3 * ["corosync"]
     assert [text.split()[2] for text in list_sent(ended, "power")] == ["bravo", "alpha", "charlie"]
+
+
+@on_site
+async def test_a_failure_to_disable_or_enable_pacemaker_holds_nothing_up(site, monkeypatch):
+    def systemctl(state, words, node):
+        fails = node == "bravo" and words[0] in ("enable", "disable")
+        return CommandResult(1) if fails else commands._systemctl(state, words, node)
+
+    before = site.places()
+    with monkeypatch.context() as patch:
+        patch.setitem(commands._COMMANDS, "systemctl", systemctl)
+        ended = await site.vmferry("shutdown-cluster --until nodes --yes")
+        assert "may start at boot on bravo" in ended.last_line
+        assert not any(host.alive for host in site.state.hosts.values())
+        for node in site.state.hosts:
+            site.world.boot(node)
+        ended = await site.vmferry("start-cluster --yes", 1)
+        assert "could not be enabled at boot on bravo" in ended.output["stderr"]
+        assert site.places() == before
+    await site.vmferry("start-cluster --yes")
+    assert not site.world.cluster().shutdown
 
 
 @on_site

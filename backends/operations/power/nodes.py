@@ -35,10 +35,14 @@ def list_members(cluster: Cluster) -> list[str]:
     return [node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER]
 
 
+def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
+    marks = (each for each in nodes if each.node in list_members(cluster) and each.was_enabled)
+    return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
+
+
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
     members = [each for each in nodes if each.node in list_members(cluster)]
     return [
-        [commands.systemctl(e.node, "disable", "pacemaker") for e in members if e.was_enabled],
         [commands.systemctl(each.node, "stop", "pacemaker") for each in members],
         [commands.systemctl(each.node, "stop", *_list_corosync(each)) for each in members],
     ]
@@ -74,6 +78,14 @@ async def send_rounds(run: Run, rounds: Sequence[Round]) -> None:
         results = await asyncio.gather(*(_send_until_answered(run, one) for one in each))
         if errors := [error for error in results if error is not None]:
             raise join_errors(errors)
+
+
+async def try_round(run: Run, due: Round) -> list[str]:
+    """Send commands that no later step needs. Report each failure, and return the failed nodes."""
+    errors = await asyncio.gather(*(_send_until_answered(run, each) for each in due))
+    for error in filter(None, errors):
+        run.say(Stage.CHANGING, f"continuing after an error ({error.text})")
+    return [each.node for each, error in zip(due, errors, strict=True) if error and each.node]
 
 
 async def _send_until_answered(run: Run, command: Command) -> VmferryError | None:

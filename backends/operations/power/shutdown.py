@@ -89,7 +89,9 @@ async def propose_shutdown(context: Context, options: ShutdownOptions) -> Propos
     groups, own = await nodes.order_nodes(backend, [each.node for each in survey.nodes])
     order, later = [*chain(*groups)], list[Command]()
     if depth >= Depth.PACEMAKER:
-        later += chain(_mark_nodes(survey.nodes, cluster), *nodes.plan_stop(cluster, survey.nodes))
+        later += _mark_nodes(survey.nodes, cluster)
+        later += nodes.plan_disabling(cluster, survey.nodes)
+        later += chain(*nodes.plan_stop(cluster, survey.nodes))
     if depth is Depth.NODES:
         later += (commands.power_off_node(name, options.command) for name in order)
     running = (vm.id for vm in edits.list_due_vms(cluster) if vm.node)
@@ -236,7 +238,9 @@ class _Shutdown:
             if depth is Depth.GUESTS
             else "all guests and storage have stopped"
         )
+        enabled: list[str] = []
         if depth >= Depth.PACEMAKER:
+            enabled = await nodes.try_round(run, nodes.plan_disabling(run.cluster, survey.nodes))
             await nodes.send_rounds(run, nodes.plan_stop(run.cluster, survey.nodes))
             self.progress, result = (
                 ", after Pacemaker",
@@ -245,6 +249,8 @@ class _Shutdown:
         if depth is Depth.NODES:
             await self._power_off(names := [each.node for each in survey.nodes])
             result += f", and {all_of(names)} {'are' if names[1:] else 'is'} powering off"
+        if enabled:
+            result += f"; Pacemaker may start at boot on {all_of(enabled)}, and fence a late node"
         new = (each for each in run.cluster.fencing if each not in self._earlier_fencing)
         for name in sorted({each.node for each in new if each.status == "success"}):
             result += f"; {name} was fenced meanwhile"

@@ -174,7 +174,7 @@ class _Start:
 
     async def carry_out(self) -> None:
         run, homes = self._run, self._plan.homes
-        await self._start_nodes()
+        disabled = await self._start_nodes()
         if edits.list_homes(run.cluster).keys() - homes.keys():
             raise WorkflowFailed("the cluster remembers more VMs than the plan has shown")
         self._needs = await run_in_thread(readiness.read_needs, await self._backend.configuration())
@@ -191,11 +191,14 @@ class _Start:
         if failures := [*failures, *_describe_down(homes.keys() - left, run.cluster)]:
             fix = "resolve that, or use `vmferry start VM`" if left else "see `vmferry status`"
             raise WorkflowFailed("; ".join(failures), fix=fix)
+        if disabled:
+            raise WorkflowFailed(f"Pacemaker could not be enabled at boot on {all_of(disabled)}")
         away = [vm.id for vm in run.cluster.vms if homes.get(vm.id, vm.node) != vm.node]
         moved = f" ({some_of(away)} on a different node)" if away else ""
         run.say(Stage.DONE, f"the cluster is running again with {edits.count_vms(homes)}{moved}")
 
-    async def _start_nodes(self) -> None:
+    async def _start_nodes(self) -> list[str]:
+        """Start Pacemaker. Return the nodes where enabling it failed, which keep their marks."""
         run, names = self._run, self._plan.nodes
 
         async def find_silent() -> list[str]:
@@ -210,10 +213,11 @@ class _Start:
         await nodes.send_rounds(run, nodes.plan_start(run.cluster, outside))
         await self._wait_for(find_outside)
         await run.require_permission(self._plan.commands)
-        await nodes.send_rounds(run, [nodes.plan_enabling(run.cluster, names)])
+        disabled = await nodes.try_round(run, nodes.plan_enabling(run.cluster, names))
         await run.until(is_calm, within_s=_CALM_WITHIN_S, idle=True)
-        for command in _unmark_nodes(run.cluster, names):
+        for command in _unmark_nodes(run.cluster, {*names} - {*disabled}):
             await run.change(command, Stage.CLEARING)
+        return disabled
 
     async def _find_missing_services(self) -> list[str]:
         cluster, without = self._run.cluster, self._options.without
