@@ -18,6 +18,17 @@ from backends.pacemaker.dates import parse_duration
 _LOCATION = "rsc_location"
 _RESOURCE = re.compile(r".*/(?:primitive|group|clone)\[@id='([^']*)'\](.*)")
 _OPERATIONS = ("migrate_to", "migrate_from", "stop")
+_PICTURES = {code: 0x2400 + code for code in range(32) if chr(code) not in "\t\n\r"}
+_CONTROLS = {picture: code for code, picture in _PICTURES.items()}
+
+
+def parse(text: str) -> Element:
+    """Parse the XML of a command. The ids of the scenario `names` may have control characters,
+    which XML forbids. Raises `ParseError`."""
+    root = fromstring(text.translate(_PICTURES))
+    for element in root.iter():
+        element.attrib = {name: value.translate(_CONTROLS) for name, value in element.items()}
+    return root
 
 
 def modify(state: State, element: Element) -> list[Guest] | None:

@@ -382,7 +382,7 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
     if len(acts) != 1 or "xml-text" not in options:
         return _no(USAGE, "cibadmin: one act and --xml-text are needed")
     try:
-        element = ElementTree.fromstring(options["xml-text"])
+        element = cibadmin.parse(options["xml-text"])
     except ElementTree.ParseError as error:
         return _no(USAGE, f"cibadmin: {error}")
     if "delete" in options:
