@@ -119,7 +119,7 @@ def test_what_protect_sets_is_taken_back_before_a_pause(
     backend.world.guest("db-primary").on_fail = None
     before = on_fail(backend)
     words = ("rolling-reboot", "charlie", "--protect", "--pause", "after")
-    ended = vmferry(*words, "--dry-run", on=backend)
+    ended = vmferry(*words, "--dry-run", "--verbose", on=backend)
     assert ended.code == 0 and written(backend) == []
     assert "on-fail=block" in ended.out
     assert vmferry(*words, "--yes", on=(second := again(backend))).code == 0
