@@ -23,7 +23,7 @@ KERNEL_OPTIONS = (
 
 
 class Machine:
-    """While it has power, it boots again whenever it goes down."""
+    """It boots again whenever it goes down, unless it is switched off or powers itself off."""
 
     def __init__(self, name: str, image: Path, directory: Path) -> None:
         self.name = name
@@ -87,9 +87,14 @@ class Machine:
                 cwd=self._directory,
                 env=ENVIRONMENT,
             )
-            if self._qemu.wait():
+            if self._qemu.wait() or self._has_powered_off():
                 self._powered = False
             options = ()
+
+    def _has_powered_off(self) -> bool:
+        """Check the kernel's last words: QEMU exits in the same way for a reboot."""
+        console = (self._directory / f"{self.name}.console").read_bytes()
+        return console.rstrip().endswith(b"reboot: Power down")
 
     def _command(self) -> tuple[str, ...]:
         name, identity = self.name, uuid.uuid5(uuid.NAMESPACE_DNS, self.name)

@@ -35,6 +35,7 @@ class Rack:
         self.alpha, self.bravo = self.machines.values()
         self.filer = Machine(FILER, image, directory)
         self.hosts = {**self.machines, FILER: self.filer}
+        self.fenced: list[str] = []
 
     @property
     def powered(self) -> list[Machine]:
@@ -166,6 +167,7 @@ def _power_switch(rack: Rack) -> Iterator[None]:
         def handle(self) -> None:
             action, _, name = self.rfile.readline().decode().strip().partition(" ")
             if action in ("off", "reboot"):
+                rack.fenced.append(name)
                 rack.hosts[name].switch_off()
             if action in ("on", "reboot"):
                 rack.hosts[name].switch_on()
