@@ -104,6 +104,8 @@ def find_interrupted(backend: Backend, journal: Journal, *, can_ask: bool = Fals
             if began_here is None:
                 unproven.append(entry)
             continue
+        if began_here and spec_of(intent).is_reported_once:
+            entry.close("interrupted")
         entry.release()
         if why is not None and not waits(intent):
             left_alone.append(NotResumable(entry.path, why))
@@ -136,7 +138,7 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
         return True
     if waits(intent):  # perhaps for months: every recorded operation may be gone
         return cluster.vm(intent.vm) is not None
-    if isinstance(intent, PowerIntent):  # no history outlasts it, and finishing it sends nothing
+    if isinstance(intent, PowerIntent):  # no history outlasts it, and nothing is sent for it
         return True
     if isinstance(intent, RebootIntent):
         return is_marked(cluster, intent)

@@ -75,6 +75,8 @@ class OperationSpec(Struct, Generic[T], frozen=True):
     order: Order = Order.FIRST
     resumes_unsent: bool = True
     """Whether `finish` is called even if the VM shows no trace of a command."""
+    is_reported_once: bool = False
+    """Whether an interrupted entry is just closed, because the cluster remembers what is left."""
     undo: Callable[[Cluster, T, PastAction], PastAction] | str = (
         "vmferry cannot undo this kind of action"
     )

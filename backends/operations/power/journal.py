@@ -9,7 +9,6 @@ from backends.journal.intents import PowerIntent
 from backends.model.errors import VmferryError
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Stage
 
 DOING = {"shutdown-cluster": "shutting the cluster down", "start-cluster": "starting the cluster"}
 
@@ -26,15 +25,10 @@ def journaled(run: Run, kind: str) -> Iterator[Run]:
         part.entry.close("done")
 
 
-async def _close(run: Run, intent: PowerIntent) -> None:
-    """Send nothing: the power may be back, and a colleague may have started the cluster since."""
-    run.entry.close("interrupted")
-    run.say(Stage.DONE, f"only `vmferry {intent.kind}` continues {DOING[intent.kind]}")
-
-
 POWER = OperationSpec(
     PowerIntent,
     lambda intent: DOING[intent.kind],
-    _close,
+    "a shutdown or start of the cluster was interrupted; repeating its command continues it",
+    is_reported_once=True,
     undo="use `vmferry start-cluster` or `vmferry shutdown-cluster` instead",
 )
