@@ -120,6 +120,10 @@ def _emptied(world: World, roles: Roles) -> None:
     _typed(_STANDBY)(world, roles)
 
 
+def _crowded(world: World, roles: Roles) -> None:
+    world.state.hosts[roles.source].memory_bytes = 8 << 30
+
+
 def _unfenced(world: World, roles: Roles) -> None:
     world.state.hosts[roles.source].fence_device = FenceDevice.REFUSES
     world.kill(roles.source)
@@ -300,6 +304,8 @@ _LISTED = {
         _emptied,
         bare=(_UNSTANDBY,),
     ),
+    "balance": Operation("balance", setup=_crowded),
+    "failback": Operation("failback {source}", setup=_typed(_FENCE)),
     "fence-test": Operation(
         "fence-test {source}", has_booted, setup=_typed(_STANDBY), bare=(_FENCE,)
     ),

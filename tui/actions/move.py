@@ -16,6 +16,7 @@ from backends.model.errors import VmferryError
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.measurements import estimate_migrations
 from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
@@ -194,7 +195,7 @@ class MoveAction:
                     return await make(variant)
             elif options.keep:
                 text = (
-                    f"Pacemaker would undo this move of {names(sorted(returning))}, so its "
+                    f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
                     "constraint is kept. To remove it later, press c on the card."
                 )
                 proposal = replace(proposal, warnings=(text, *proposal.warnings))
