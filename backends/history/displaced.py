@@ -31,12 +31,17 @@ async def read_displaced(record: ClusterHistory, node: str) -> tuple[str, ...]:
 
 def list_displaced(inputs: Sequence[TransitionInput], node: str) -> tuple[str, ...]:
     """Return the VMs that ran on the node when it failed or went into standby, and have not been
-    back since."""
+    back since.
+
+    A fencing by hand erases the node's history before the scheduler's next input. Its VMs are
+    then those of the previous input that run nowhere now."""
+    previous: set[str] = set()
     displaced: set[str] = set()
     for each in of_the_cluster(inputs):
         residents = {vm.id for vm in each.cib.vms if node in active_on(each, vm.id)}
         if each.nodes.get(node) in (*LOST, NodeState.STANDBY):
-            displaced |= residents
+            displaced |= residents | {vm for vm in previous if not active_on(each, vm)}
         else:
             displaced -= residents
+        previous = residents
     return tuple(sorted(displaced))

@@ -111,7 +111,7 @@ async def test_of_several_dropped_vms_only_one_that_would_return_is_pinned(backe
     backend.world.guest("web1").preferences["alpha"] = 500
     backend.world.state.configured()
     async with at_the_app(backend, journal) as operator:
-        for vm in ("gitlab", "web1"):
+        for vm in ("cache", "web1"):
             operator.board.select(vm)
             await operator.press("x")
         await operator.drag("web1", "charlie")
@@ -119,5 +119,5 @@ async def test_of_several_dropped_vms_only_one_that_would_return_is_pinned(backe
         await operator.press("enter")
         await there(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "ended")
-        other = backend.cluster.vm("gitlab")
+        other = backend.cluster.vm("cache")
         assert (preferred(operator), other.node, other.constraints) == (["charlie"], "charlie", ())
