@@ -103,6 +103,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "10658 migrate-tied copy-stalls@7 vmferry-moves-it@14 copy-fails@18",
         "12675 unstandby hand-overtakes@5",
         "1727 refresh source-dies@9",
+        "91 clear hand-moves-it@8",
         "3787 refresh hand-standby@2 source-dies@7",
         "4236 recover hand-standby@8 replica-lures@13 guest-off@15",
         "7890 evacuate-standby copy-stalls@6",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec import Struct
 
@@ -110,6 +111,7 @@ async def _draft(
         context=context,
         plan=Leftovers(constraints, edits, of_others),
         run=_run,
+        goal=partial(_list_remaining, name),
         name=name,
         title=f"Remove the {what} of {name}",
         label="Remove anyway" if protective else "Remove",
@@ -127,6 +129,12 @@ async def _draft(
         warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
         refusal=refusal if migrating else None,
     )
+
+
+def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
+    """Describe the constraints that a colleague has set since the removal."""
+    if (vm := cluster.vm(name)) is not None and vm.constraints:
+        yield f"{name} has got a new constraint ({all_of(each.id for each in vm.constraints)})"
 
 
 def _is_guard(cluster: Cluster, vm: VM) -> bool:
