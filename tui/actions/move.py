@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 from typing import Protocol
@@ -11,6 +11,7 @@ from typing import Protocol
 from backends.analysis.constraints import deliberate_removed_by_move
 from backends.analysis.moves.balance import best_target
 from backends.analysis.moves.verdict import deciding_state
+from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
 from backends.model.migration import Estimate
@@ -154,7 +155,7 @@ class MoveAction:
         nodes = list(dict.fromkeys([*first, *names]))
         verdicts: dict[str, Verdict] = {}
         try:
-            async with aclosing(self._runner.backend.preview_each(vms, nodes)) as coming:
+            async with aclosing(_preview_drops(self._runner.backend, vms, nodes)) as coming:
                 async for some in coming:
                     verdicts |= some
                     self._verdicts = dict(verdicts)
@@ -178,6 +179,8 @@ class MoveAction:
     def dropped(self, vms: tuple[str, ...], node: str) -> None:
         """Propose the move. VMs that would return keep their constraints by default."""
         self.put_back()
+        move = partial(self._move, vms)
+        vms = _list_arriving(self._runner.backend.cluster, vms, node)
         choices = Choices()
         editor = PlanEditor(self._runner, self._doctor.examine)
         returning: set[str] = set()
@@ -199,13 +202,32 @@ class MoveAction:
                     "constraint is kept. To remove it later, press c on the card."
                 )
                 proposal = replace(proposal, warnings=(text, *proposal.warnings))
-            return editor.dialog(proposal, self._move, _switches(proposal, choices))
+            return editor.dialog(proposal, move, _switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
-    def _move(self, proposal: MoveProposal) -> None:
-        self._board.unmark(vm for each in proposal.verdicts for vm in each.vms)
+    def _move(self, dropped: Iterable[str], proposal: MoveProposal) -> None:
+        self._board.unmark(vm for vm in dropped if vm not in proposal.context.edits.left_out)
         self._queue.enqueue(proposal)
+
+
+def _list_arriving(cluster: Cluster, vms: tuple[str, ...], node: str) -> tuple[str, ...]:
+    """Leave out the VMs that are on the node already, unless all are."""
+    there = {vm.id for vm in cluster.vms if vm.nodes == (node,)}
+    return tuple(vm for vm in vms if vm not in there) or vms
+
+
+async def _preview_drops(
+    backend: Backend, vms: tuple[str, ...], nodes: Sequence[str]
+) -> AsyncGenerator[dict[str, Verdict], None]:
+    """Yield the verdicts on dropping these VMs, by node, as they come."""
+    alike: dict[tuple[str, ...], list[str]] = {}
+    for node in nodes:
+        alike.setdefault(_list_arriving(backend.cluster, vms, node), []).append(node)
+    for arriving, targets in alike.items():
+        async with aclosing(backend.preview_each(arriving, targets)) as coming:
+            async for verdicts in coming:
+                yield verdicts
 
 
 def protection_switch(

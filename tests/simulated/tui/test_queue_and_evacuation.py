@@ -156,6 +156,15 @@ async def test_an_abort_of_one_move_does_not_stop_the_others(
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
 
+async def test_a_marked_vm_that_is_on_the_target_does_not_hold_up_the_others(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        assert vm_of(operator, "web2").node == "bravo"
+        await drop_together(operator, ("web2", "cache", "web1"), "bravo")
+        await confirm(operator)
+        await until_arrived(operator, ["cache", "web1"], "bravo")
+        assert not operator.sees("1 marked")
+
+
 async def test_a_queue_that_is_stopped_begins_no_more(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
