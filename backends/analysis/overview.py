@@ -81,10 +81,10 @@ def describe_row(row: Row) -> str:
     return f"{row.vm} {_HEADINGS[fate][1]} {_describe_route(row)}".rstrip() + why
 
 
-def describe_shortages(memory: Iterable[Memory]) -> str:
+def describe_shortages(memory: Iterable[Memory], verb: str = "OVERFILLS") -> str:
     """Name the nodes that are overfilled; empty if none is."""
     short = [f"{_name(each)} by {bytes_text(each.shortage)}" for each in memory if each.shortage]
-    return f"OVERFILLS {some_of(short)}" if short else ""
+    return f"{verb} {some_of(short)}" if short else ""
 
 
 def tabulate_memory(memory: Sequence[Memory]) -> Iterator[list[tuple[str, Memory]]]:

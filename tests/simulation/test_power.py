@@ -206,6 +206,54 @@ async def test_start_does_without_a_node_only_on_request(site):
     assert [each.node for each in site.state.fenced] == ["charlie"]
 
 
+def shrink_nodes(site, spare_bytes: int) -> None:
+    """Leave each node this much memory beside its own guests."""
+    nodes = site.world.cluster().nodes
+    for node in nodes:
+        site.state.hosts[node.name].memory_bytes = node.memory_used_bytes + spare_bytes
+
+
+@on_site
+async def test_vms_return_to_their_overfilled_nodes_without_consent(site):
+    before = site.places()
+    shrink_nodes(site, -1 << 20)
+    await site.vmferry("shutdown-cluster --yes")
+    assert "OVERFILLS" in (await site.vmferry("start-cluster --yes")).output["stderr"]
+    assert site.places() == before
+
+
+@pytest.mark.parametrize("is_foreseen", [True, False])
+@on_site
+async def test_vms_of_a_missing_node_overfill_another_only_with_consent(site, is_foreseen):
+    before = site.places()
+    lost, spare_bytes = before["db"], site.world.guest("db").memory_bytes - 1
+    shrink_nodes(site, spare_bytes)
+    await site.vmferry(f"shutdown-cluster --until {'guests' if is_foreseen else 'nodes'} --yes")
+    if is_foreseen:
+        site.world.kill(lost)
+        site.world.advance(120)
+    for node in {*site.state.hosts} - {lost} if not is_foreseen else ():
+        site.world.boot(node)
+    start = f"start-cluster --without {lost} --yes"
+    ended = await site.vmferry(f"{start} --json", 1)
+    assert ended.events("plan")[0]["needs_allow_overfill"] is is_foreseen
+    assert "too little free memory" in ended.last_line and "db" not in site.places()
+    assert {(vm, on) for vm, on in before.items() if on != lost} <= site.places().items()
+    await site.vmferry(f"{start} --allow-overfill")
+    assert site.places().keys() == before.keys()
+
+
+@on_site
+async def test_overfilling_can_be_accepted_before_the_nodes_are_up(site):
+    before = site.places()
+    shrink_nodes(site, 0)
+    await site.vmferry("shutdown-cluster --until nodes --yes")
+    for node in {*site.state.hosts} - {before["db"]}:
+        site.world.boot(node)
+    await site.vmferry(f"start-cluster --without {before['db']} --yes --allow-overfill")
+    assert site.places().keys() == before.keys()
+
+
 @on_site
 async def test_no_vm_starts_before_the_storage_runs_on_all_nodes(site):
     await site.vmferry("shutdown-cluster --yes")

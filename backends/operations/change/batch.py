@@ -9,7 +9,7 @@ from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.stops import stopped_guests, why_fenced
 from backends.journal.intents import BatchIntent
 from backends.model.audit import PlannedMoves
-from backends.model.change import Change
+from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.meaning import Verb
@@ -37,6 +37,7 @@ from backends.operations.core.series import (
     why_nothing_is_left,
 )
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.sizes import read_sizes
 from backends.operations.core.spec import OperationSpec, PastAction
 
 Planned = Mapping[str, Change | str]
@@ -75,6 +76,11 @@ async def propose_changes(context: Context, planned: Planned) -> AnyProposal:
         hazard=spec.hazard.format(name_or_count(names)),
         words=(spec.word,) if spec.word else (),
     )
+    if changes[0].kind is ChangeKind.START:
+        starts = {each.resource: each.target for each in draft.actions if each.revives}
+        draft = replace(
+            draft, sized=await read_sizes(context.backend, starts), newcomers=(*starts,)
+        )
     return await complete(draft)
 
 

@@ -6,11 +6,13 @@ from functools import partial
 
 from backends.analysis.health.causes import is_halted
 from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.overview import describe_shortages
 from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, Unknown
+from backends.model.overview import Fate, Row
 from backends.model.replace import replace
 from backends.operations.change.kinds import SPECS, warning_of
 from backends.operations.change.plan import predict_change
@@ -18,14 +20,28 @@ from backends.operations.change.proofs import is_reached
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import finish_change, list_unmet, make_change
 from backends.operations.core.completion import complete
+from backends.operations.core.overview import fit_rows
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.run import Run
+from backends.operations.core.sizes import read_sizes
 from backends.operations.core.spec import OperationSpec, PastAction
 
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
     """Raises `Refused` if `change` is the reason why there is none."""
-    return await complete(await draft_change(context, change))
+    draft = await draft_change(context, change)
+    if draft.plan.kind is ChangeKind.START and draft.refusal is None:
+        draft = replace(draft, warnings=(*await _warn_of_shortages(draft), *draft.warnings))
+    return await complete(draft)
+
+
+async def _warn_of_shortages(draft: Proposal[Change]) -> list[str]:
+    """Only warn, because scripts rely on the start of one VM needing no further option."""
+    backend = draft.context.backend
+    starts = {each.resource: each.target for each in draft.actions if each.revives}
+    rows = [Row(vm, Fate.STARTS, target=node) for vm, node in starts.items()]
+    memory, _ = fit_rows(backend.cluster, rows, await read_sizes(backend, starts), ())
+    return [f"this start {short}"] if (short := describe_shortages(memory, "overfills")) else []
 
 
 async def draft_change(context: Context, change: Change | str) -> Proposal[Change]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from backends.analysis.moves.estimate import estimate_text
 from backends.analysis.moves.verdict import free_memory_bytes
@@ -29,11 +29,14 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     is_wanted = proposal.editable or proposal.rows or proposal.node_rows
     if not is_wanted and (len(rows) < 2 or proposal.verdicts):
         return proposal
-    memory = () if proposal.in_turns else tuple(_sum_memory(cluster, rows))
-    rows = _mark_misfits(cluster, rows, memory)
+    memory, rows = (
+        ((), rows)
+        if proposal.in_turns
+        else fit_rows(cluster, rows, proposal.sized, proposal.newcomers)
+    )
     # Nothing may hold up a rescue, or the recovery after a fencing.
     asks = not (proposal.is_urgent or proposal.hazard)
-    targets = {row.target for row in rows if row.changes_node and asks}
+    targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)
     listed, folded = {row.vm for row in rows}, [*map(estimate_text, busy.values())]
     return replace(
@@ -144,6 +147,17 @@ def _why_it_fails(cluster: Cluster, proposal: AnyProposal, action: Action) -> st
     return why_migration_fails(cluster, action)
 
 
+def fit_rows(
+    cluster: Cluster, rows: Sequence[Row], sized: Sequence[VM], newcomers: Collection[str]
+) -> tuple[tuple[Memory, ...], tuple[Row, ...]]:
+    """Return the nodes' memory, and the rows with the VMs marked that do not fit. `sized` and
+    `newcomers`: see `Proposal`."""
+    if by_name := {vm.id: vm for vm in sized}:
+        cluster = replace(cluster, vms=tuple(by_name.get(vm.id, vm) for vm in cluster.vms))
+    memory = tuple(_sum_memory(cluster, rows))
+    return memory, _mark_misfits(cluster, rows, memory, newcomers)
+
+
 def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
     """Yield the memory of each node that gains or loses a guest."""
     changes = defaultdict[tuple[str | None, bool], list[int | None]](list)
@@ -165,15 +179,17 @@ def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
 
 
 def _mark_misfits(
-    cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory]
+    cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory], newcomers: Collection[str]
 ) -> tuple[Row, ...]:
-    """Mark the migrations for which an overfilled node has no room left when their turn comes."""
+    """Mark the arrivals for which an overfilled node has no room left when their turn comes."""
     marked = {row.vm: row for row in rows}
     for pool in (each for each in memory if each.shortage):
         sizes = {
             row.vm: vm.memory_bytes or 0
             for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
-            if row.target == pool.node and row.fate in (*_MIGRATING, Fate.NO_ROOM)
+            if row.target == pool.node
+            if row.fate in (*_MIGRATING, Fate.NO_ROOM)
+            or (row.fate is Fate.STARTS and row.vm in newcomers)
             if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is pool.huge_pages
         }
         room = max(0, sum(sizes.values()) - pool.shortage)

@@ -12,7 +12,7 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.audit import Audit, PlannedMoves
-from backends.model.cluster import CibVersion, Cluster
+from backends.model.cluster import VM, CibVersion, Cluster
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, Editable, NodeRow, Overview, PlanEdits, Row
@@ -127,6 +127,10 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     # What is read first
     rows: tuple[Row, ...] = ()
     """What the actions cannot tell about a VM, such as why it stays."""
+    sized: tuple[VM, ...] = ()
+    """Stopped VMs with the memory that they will take, which the cluster's state lacks."""
+    newcomers: tuple[str, ...] = ()
+    """The VMs whose start needs consent if it overfills a node, as any move does."""
     node_rows: tuple[NodeRow, ...] = ()
     overview: Overview | None = None
     """`complete` makes it if the plan has rows, or concerns several VMs."""

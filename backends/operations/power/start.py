@@ -12,8 +12,9 @@ from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.hosts import why_start_fails
+from backends.backend import Backend
 from backends.model import commands
-from backends.model.cluster import Cluster, VMState
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.overview import Fate, Row
 from backends.model.plan import ActionKind, Command
@@ -24,10 +25,12 @@ from backends.operations.core.completion import complete
 from backends.operations.core.copies import rule_out_copies
 from backends.operations.core.facts import Judgement, confirm_facts
 from backends.operations.core.losses import find_losses, require_accepted
+from backends.operations.core.overview import fit_rows
 from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.run import Check, Run
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.sizes import read_sizes
 from backends.operations.core.steps import Stage, is_calm, settled
 from backends.operations.power import edits, nodes, readiness
 from backends.operations.power.disks import find_start_faults
@@ -39,6 +42,7 @@ AT_ONCE = 3
 WAIT_S = 900
 NOT_SHUT_DOWN = "the cluster is not shut down"
 _KIND = "start-cluster"
+_NO_ROOM = "too little free memory"
 _EXAMINE_EVERY_S = 10.0
 _CALM_WITHIN_S = 30.0
 _UP = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
@@ -50,6 +54,8 @@ class StartOptions(Struct, frozen=True):
     """The limit of each wait: for the nodes, for Pacemaker, and for storage."""
     without: tuple[str, ...] = ()
     """The nodes and resources that are not waited for."""
+    may_overfill: bool = False
+    """Whether the operator has accepted it beforehand, also where the plan cannot foresee it."""
 
 
 class StartPlan(Struct, frozen=True):
@@ -59,19 +65,54 @@ class StartPlan(Struct, frozen=True):
     """The VMs that ran before the shutdown, with their nodes."""
     commands: tuple[Command, ...] = ()
     """With edits in place of patches, for the check of permissions."""
+    misfits: tuple[Row, ...] = ()
+    """The VMs that stay stopped, because they would overfill another node than their own."""
 
 
 async def propose_start(context: Context, options: StartOptions) -> Proposal[StartPlan]:
     """Plan what is left of the start. The scheduler and the nodes are asked before each step,
-    because neither may be running yet. Raises `Unknown`."""
+    because neither may be running yet. If VMs would overfill another node than their own, the
+    fallback starts the others. Raises `Unknown`."""
     cluster = context.backend.cluster
     for name in options.without:
         if cluster.node(name) is None and cluster.resource(name) is None:
             raise Unknown(f"no node or storage resource {name!r} in this cluster")
     expected = (n for n in readiness.list_expected_nodes(cluster) if n not in options.without)
     plan = StartPlan(options, tuple(expected), edits.list_homes(cluster))
+    targets = await _predict_targets(context.backend, plan)
+    sized = await read_sizes(context.backend, targets)
+    whole = await _propose(context, plan, targets, sized)
+    if not whole.overfilled or whole.overview is None:
+        return whole
+    misfits = (replace(r, target=None) for r in whole.overview.rows if r.fate is Fate.NO_ROOM)
+    part = await _propose(context, replace(plan, misfits=tuple(misfits)), targets, sized)
+    # What still overfills a node has run there before, or is left out when its turn comes.
+    part = replace(part, label="Start the others", overfilled=())
+    return replace(whole, label="Start and overfill", fallback=part)
+
+
+async def _predict_targets(backend: Backend, plan: StartPlan) -> dict[str, str | None]:
+    """Return the node on which each due VM will start, or `None` if that is not known yet."""
+    cluster, without = backend.cluster, plan.options.without
+    homes = {vm: plan.homes[vm] for vm in _list_due(cluster, plan)}
+    hosts = {node.name for node in cluster.nodes if node.can_host}
+    hosts.update(readiness.list_outside(cluster, plan.nodes))
+    displaced = [vm for vm, home in homes.items() if home in without or home not in hosts]
+    targets: dict[str, str | None] = {**homes, **dict.fromkeys(displaced)}
+    if displaced and not readiness.find_missing_members(cluster, plan.nodes):
+        writes = (*edits.start_services(cluster), *edits.start_vms(homes, cluster))
+        actions = await predict_side_effects(backend, writes)
+        targets |= {a.resource: a.target for a in actions if a.revives and a.resource in displaced}
+    return targets
+
+
+async def _propose(
+    context: Context, plan: StartPlan, targets: Mapping[str, str | None], sized: tuple[VM, ...]
+) -> Proposal[StartPlan]:
+    cluster, options = context.backend.cluster, plan.options
     needs = await run_in_thread(readiness.read_needs, await context.backend.configuration())
-    due = _list_due(cluster, plan)
+    left = {row.vm for row in plan.misfits}
+    due = [vm for vm in _list_due(cluster, plan) if vm not in left]
     batches = readiness.plan_batches(due, needs, options.at_once)
     refusal = None if cluster.shutdown else NOT_SHUT_DOWN
     if cluster.maintenance and not cluster.stale_pacemaker():
@@ -82,7 +123,7 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
         _unmark_nodes(cluster, plan.nodes),
         edits.start_services(cluster),
         *(edits.start_vms(batch, cluster) for batch in batches),
-        edits.remove_marks((), cluster),
+        edits.remove_marks(left, cluster),
     )
     plan = replace(plan, commands=() if refusal else tuple(planned))
     draft = Proposal(
@@ -98,7 +139,9 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
         commands=plan.commands,
         effects=() if refusal else tuple(map(Remark, _describe_steps(cluster, plan))),
         warnings=tuple(_list_warnings(cluster, plan)),
-        rows=() if refusal else tuple(_list_rows(cluster, plan)),
+        rows=() if refusal else tuple(_list_rows(cluster, plan, targets)),
+        sized=sized,
+        newcomers=tuple(vm for vm in due if targets.get(vm) != plan.homes[vm]),
         version=cluster.version,
     )
     return await complete(draft)
@@ -112,11 +155,13 @@ def _unmark_nodes(cluster: Cluster, names: Collection[str]) -> list[Command]:
     return [commands.unmark_for_shutdown(e.node) for e in cluster.shutdown.nodes if e.node in names]
 
 
-def _list_rows(cluster: Cluster, plan: StartPlan) -> Iterator[Row]:
-    disabled = edits.list_disabled(cluster)
+def _list_rows(
+    cluster: Cluster, plan: StartPlan, targets: Mapping[str, str | None]
+) -> Iterator[Row]:
+    disabled, misfits = edits.list_disabled(cluster), {row.vm: row for row in plan.misfits}
     for vm in cluster.vms:
-        if vm.id in disabled and (home := plan.homes.get(vm.id)):
-            yield Row(vm.id, Fate.STARTS, target=None if home in plan.options.without else home)
+        if vm.id in disabled and vm.id in plan.homes:
+            yield misfits.get(vm.id) or Row(vm.id, Fate.STARTS, target=targets.get(vm.id))
         elif vm.is_disabled and vm.id not in disabled:
             yield Row(vm.id, Fate.STAYS, why="was stopped before the shutdown")
 
@@ -171,6 +216,9 @@ class _Start:
         self._plan, self._options = proposal.plan, proposal.plan.options
         self._needs: readiness.Needs = {}
         self._started: set[str] = set()
+        self._before = run.cluster
+        """The state before the first VM started. A guest takes its memory only bit by bit."""
+        self._sized = {vm.id: vm for vm in proposal.sized}
 
     async def carry_out(self) -> None:
         run, homes = self._run, self._plan.homes
@@ -190,6 +238,8 @@ class _Start:
         failures = [f"vmferry did not start {some_of(v)} ({why})" for why, v in by_reason.items()]
         if failures := [*failures, *_describe_down(homes.keys() - left, run.cluster)]:
             fix = "resolve that, or use `vmferry start VM`" if left else "see `vmferry status`"
+            if _NO_ROOM in by_reason:
+                fix = "make room, or accept that a node is overfilled"
             raise WorkflowFailed("; ".join(failures), fix=fix)
         if disabled:
             raise WorkflowFailed(f"Pacemaker could not be enabled at boot on {all_of(disabled)}")
@@ -234,7 +284,8 @@ class _Start:
     async def _start_vms(self) -> dict[str, str]:
         """Start each VM once its disks are there. Return those that are left, with the reason."""
         end = time.monotonic() + self._options.wait_s
-        refused: dict[str, str] = {}
+        refused = dict.fromkeys((row.vm for row in self._plan.misfits), _NO_ROOM)
+        self._before = self._run.cluster
         reported: dict[str, str] = {}
         while True:
             done = {*refused, *self._started}
@@ -279,8 +330,9 @@ class _Start:
         return refused
 
     async def _check(self, batch: Sequence[str]) -> None:
-        """Raise `Refused` if a guest already runs, or would lose data on another node than its own.
-        The marks stand in for the operation history, which has ended with the cluster."""
+        """Raise `Refused` if a guest already runs, or would lose data or lack memory on another
+        node than its own. The marks stand in for the operation history, which has ended with the
+        cluster."""
         backend, homes = self._backend, self._plan.homes
         self._require_no_new_shutdown(backend.cluster)
         actions = await predict_side_effects(backend, edits.start_vms(batch, backend.cluster))
@@ -290,6 +342,23 @@ class _Start:
         away = tuple(a for a in actions if a.resource in batch and a.target != homes[a.resource])
         await confirm_facts(backend, Judgement(actions=away, not_checked=doubts))
         require_accepted((await find_losses(backend, (), away)).known, ())
+        await self._require_room({each.resource: each.target for each in away})
+
+    async def _require_room(self, away: Mapping[str, str | None]) -> None:
+        """Raise `Refused` if these VMs overfill their targets without consent. The VMs that ran
+        there before keep their room, even if they start later."""
+        asked = {vm: to for vm, to in away.items() if to not in self._proposal.overfilled}
+        if self._options.may_overfill or not asked:
+            return
+        now = {vm.id: vm.node for vm in self._run.cluster.vms if vm.node}
+        due = {vm: now.get(vm, self._plan.homes[vm]) for vm in _list_due(self._before, self._plan)}
+        targets = {vm: to for vm, to in {**due, **away}.items() if to in asked.values()}
+        unread = {vm: to for vm, to in targets.items() if vm not in self._sized}
+        self._sized |= {vm.id: vm for vm in await read_sizes(self._backend, unread)}
+        rows = [Row(vm, Fate.STARTS, target=to) for vm, to in targets.items()]
+        _, marked = fit_rows(self._before, rows, [*self._sized.values()], asked)
+        if any(row.fate is Fate.NO_ROOM for row in marked):
+            raise Refused(_NO_ROOM)
 
     def _remove_marks(self, left: Collection[str], cluster: Cluster) -> edits.Write:
         self._require_no_new_shutdown(cluster)

@@ -55,6 +55,28 @@ def test_a_terminal_asks_for_the_word(vmferry, monkeypatch, word, code):
     assert vmferry("evacuate", "charlie", on=crowded()).code == code
 
 
+def stopped_and_full(vmferry):
+    """Return a cluster on which web1 and web2 are stopped, and fit on no node."""
+    backend = calm()
+    assert vmferry("stop", "web1,web2", "--yes", on=backend).code == 0
+    leave_room(backend, alpha=1 << 20, bravo=1 << 20, charlie=1 << 20)
+    return backend
+
+
+def test_starts_of_several_vms_overfill_a_node_only_with_consent(vmferry):
+    backend = stopped_and_full(vmferry)
+    sent = written(backend)
+    ended = vmferry("start", "web1,web2", "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, sent)
+    assert all(text in ended.err for text in ("OVERFILLS", "2 VMs do not fit", "--allow-overfill"))
+    assert vmferry("start", "web1,web2", "--yes", "--allow-overfill", on=backend).code == 0
+
+
+def test_the_start_of_one_vm_only_warns_of_overfilling(vmferry):
+    ended = vmferry("start", "web1", "--yes", on=stopped_and_full(vmferry))
+    assert ended.code == 0 and "warning: this start overfills" in ended.err
+
+
 def test_a_rolling_reboot_has_one_warning_for_all_vms_without_failover(vmferry):
     short = vmferry("rolling-reboot", "bravo", "--allow-reboot", "--dry-run", on=crowded()).out
     assert short.count("warning: if ") == 1 and "`vmferry audit`" in short

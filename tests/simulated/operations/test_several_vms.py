@@ -24,10 +24,12 @@ from support.workflow_helpers import (
     failure_of,
     found,
     interrupted,
+    leave_room,
     unfinished,
     written,
     written_as_planned,
 )
+from tui.dialogs.proposal import proposal_dialog
 
 BOTH = ("web1", "web2")
 
@@ -58,6 +60,23 @@ async def test_one_write_stops_several_and_one_undo_starts_only_those(journal):
         await confirm(await propose_undo(Context(backend, journal), past))
         assert stopped(backend) == {"staging"}
         assert not past_actions(journal, backend.cluster)
+
+
+async def test_a_start_foresees_the_memory_of_stopped_vms_and_asks_if_it_is_short(journal):
+    async with calm() as backend:
+        await confirm(await propose(backend, journal, ChangeKind.STOP))
+        roomy = await propose(backend, journal, ChangeKind.START)
+        assert roomy.overview.memory and not roomy.overfilled
+        await confirm(roomy)
+        for each in roomy.overview.memory:
+            assert each.total - each.free_after == backend.cluster.node(each.node).memory_used_bytes
+        await confirm(await propose(backend, journal, ChangeKind.STOP))
+        leave_room(backend, alpha=0, bravo=0, charlie=0)
+        await backend.refresh()
+        short = await propose(backend, journal, ChangeKind.START)
+        assert proposal_dialog(short, print).words == ("OVERFILL",)
+        with pytest.raises(Refused, match="overfilling"):
+            await carry_out(run_proposal, short, Consent())
 
 
 @pytest.mark.parametrize(

@@ -63,8 +63,11 @@ def start_cluster(
 
     Waits until all nodes answer, and starts Pacemaker and the storage. Then it starts the VMs that
     ran before, on the same nodes, a few at a time. It can be interrupted and repeated.
+
+    A VM that has to start on another node stays stopped if that has too little free memory, unless
+    you add --allow-overfill.
     """
-    options = StartOptions(at_once, duration_s(wait), without)
+    options = StartOptions(at_once, duration_s(wait), without, given.allow_overfill)
     body, wait_s = partial(_start, options), 0 if given.dry_run else options.wait_s
     return invoke(session, given, "start-cluster", body, accepts_shutdown=True, wait_s=wait_s)
 

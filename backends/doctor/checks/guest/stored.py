@@ -14,7 +14,7 @@ from backends.doctor.probes import domain
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domain, parse_domains
 from backends.model.cluster import VM
-from backends.model.findings import Probe
+from backends.model.findings import NO_ANSWER, Facts, Probe
 
 CHECKSUMS = "config files"
 _CONTENTS = "contents of config files"
@@ -88,6 +88,17 @@ def read_file(context: CheckContext, path: str, node: str) -> str | None:
     else:
         output = context.output(_choose_readers(context).get(path) or node, _CONTENTS)
     return context.parse_once(_split_files, output.stdout).get(path) if output.ok else None
+
+
+def file_probes(paths: Sequence[str]) -> tuple[Probe, ...]:
+    """Return what reads these files outside an examination, for `parse_files`."""
+    return tuple(_read(_CONTENTS, paths))
+
+
+def parse_files(facts: Facts) -> dict[str, Domain | None]:
+    """Return the domain in each file; `None` if it is missing or unreadable."""
+    files = _split_files(facts.outputs.get(_CONTENTS, NO_ANSWER).stdout)
+    return {path: parse_domain(content) for path, content in files.items()}
 
 
 def _split_files(text: str) -> dict[str, str]:
