@@ -11,6 +11,7 @@ from backends.backend import Backend
 from backends.model.audit import Audit, AuditChange, PlannedMoves
 from backends.model.commands import standby
 from backends.model.errors import VmferryError
+from backends.model.text import with_reason
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""
@@ -50,6 +51,6 @@ async def audit_moves(
     except TimeoutError:
         return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
     except VmferryError as error:
-        return AuditChange((f"{_NOT_KNOWN}: {error.what}",))
+        return AuditChange((with_reason(_NOT_KNOWN, error.what),))
     finally:
         await cancel(present, after)

@@ -32,7 +32,7 @@ from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Report
 from backends.model.plan import Action
 from backends.model.replace import replace
-from backends.model.text import all_of
+from backends.model.text import all_of, with_reason
 from backends.model.timeline import Entry
 from backends.pacemaker.scheduler.moves import commands_request
 
@@ -60,7 +60,7 @@ async def ask_scheduler(
 ) -> tuple[Cluster, Audit]:
     """Like `audit`, without memory and storage. Also returns the cluster in which nodes fail."""
     if (stale := cluster.stale_pacemaker()) is not None:
-        raise Refused(f"the cluster state is outdated: {stale.reason}")
+        raise Refused(with_reason("the cluster state is outdated", stale.reason))
     survey = await survey_nodes(backend, cluster)
     losses, doubts = _losses(survey, 2 if pairs else 1), survey.doubts
     outage = "the cluster has no quorum" if cluster.quorum is False else None
@@ -147,7 +147,7 @@ async def with_authors(backend: Backend, found: Audit) -> Audit:
             if each.id in bans
         }
     except VmferryError as error:
-        return replace(found, doubts=(*found.doubts, f"who set the bans: {error.what}"))
+        return replace(found, doubts=(*found.doubts, with_reason("who set the bans", error.what)))
     return replace(found, reports=tuple(_dated(each, origins) for each in found.reports))
 
 

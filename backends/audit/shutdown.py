@@ -26,6 +26,7 @@ from backends.model.cluster import Cluster
 from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
 from backends.model.replace import replace
 from backends.model.replicas import Shortage
+from backends.model.text import with_label, with_reason
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
 
@@ -88,7 +89,8 @@ def _judge(
     if not own.daemons:
         doubts.append(f"whether {node} serves storage")
     if unfenced := why_unfenced(cluster, survey.fencing, loss):
-        warnings.append(f"if {node} hangs on its way down, the cluster waits: {unfenced}")
+        hang = f"if {node} hung on its way down, the cluster would wait"
+        warnings.append(with_reason(hang, unfenced))
     return Shutdown(
         objections=(
             *filter(None, [survey.why_others_stop(loss) if node in survey.ids else None]),
@@ -128,4 +130,4 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:
     for each in report.findings:
         if each.at_boot and each.node in (None, node) and each.state is not State.OK:
-            yield f"{each.check} on {node}: {each.seen}; {each.why}"
+            yield with_label(f"{each.check} on {node}", f"{each.seen}; {each.why}")

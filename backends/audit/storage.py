@@ -8,6 +8,7 @@ from backends.model.cluster import VM
 from backends.model.findings import Code, Finding, Report, Topic
 from backends.model.impact import Start
 from backends.model.replicas import ReplicaSet, Shortage
+from backends.model.text import with_label
 
 
 class Disks:
@@ -48,7 +49,7 @@ def _is_fault(finding: Finding) -> bool:
 
 
 def describe_fault(fault: Finding) -> str:
-    return f"{fault.check}{f' on {fault.node}' if fault.node else ''}: {fault.seen}"
+    return with_label(f"{fault.check} on {fault.node}" if fault.node else fault.check, fault.seen)
 
 
 def find_silent_replicas(report: Report) -> Iterator[Finding]:

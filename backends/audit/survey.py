@@ -15,7 +15,7 @@ from backends.model.audit import FenceDevice, FenceSetup, Loss
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.replace import replace
-from backends.model.text import all_of
+from backends.model.text import all_of, with_reason
 from backends.pacemaker.cib.fencing import fence_devices, fence_levels, is_sbd
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
@@ -47,7 +47,7 @@ class Survey(Struct, frozen=True):
             return f"without {loss} the cluster would have no quorum{why}"
         for name in survivors if self.votes.two_node else ():
             if name in self.sbd and (reason := self.sbd[name].why_reset_alone):
-                return f"without {loss} the watchdog resets {name}: {reason}"
+                return with_reason(f"without {loss} the watchdog would reset {name}", reason)
         return None
 
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 
 from backends.model.audit import Audit, AuditChange, Barrier, LossReport, VMFate
-from backends.model.text import all_of, with_reason
+from backends.model.text import all_of, with_label, with_reason
 
 _DAYS_NAMED = 6
 
@@ -38,7 +38,7 @@ def summary(audit: Audit, now: float) -> str:
         return f"would restart the VMs of a lost node, but {loss}"
     if not fatal:
         return f"can lose any node{'' if audit.is_memory_known else ', if there is enough memory'}"
-    return f"cannot lose {_listed(fatal)}: {_worst(fatal[0], now)}"
+    return with_label(f"cannot lose {_listed(fatal)}", _worst(fatal[0], now))
 
 
 def why_no_failover(audit: Audit, now: float) -> str | None:

@@ -14,7 +14,7 @@ from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.impact import Effect, Start
 from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.text import with_reason
+from backends.model.text import with_label, with_reason
 
 FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
@@ -78,7 +78,8 @@ def why_data_is_lost(report: Report, action: Action) -> str | None:
         for finding in failures(report, action):
             is_live = action.kind is ActionKind.MIGRATE
             if finding.loses_data or (is_live and finding.impact.migration_loses):
-                return f"{action.resource} would lose data on {action.target}: {in_words(finding)}"
+                loss = f"{action.resource} would lose data on {action.target}"
+                return with_reason(loss, in_words(finding))
     return None
 
 
@@ -142,13 +143,13 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
                 told[f"{in_words(finding)}; {finding.why}"] = None
     more = len(unknown) - _MOST_UNKNOWN
     listed = [*list(unknown)[:_MOST_UNKNOWN], *([f"{more} more"] if more > 0 else [])]
-    return (*told, *([f"not known: {', '.join(listed)}"] if listed else []))
+    return (*told, *([with_label("not known", ", ".join(listed))] if listed else []))
 
 
 def in_words(finding: Finding) -> str:
     """The check, its node and what was seen."""
     subject = _subject(finding)
-    return finding.seen if finding.seen.startswith(subject) else f"{subject}: {finding.seen}"
+    return finding.seen if finding.seen.startswith(subject) else with_label(subject, finding.seen)
 
 
 def _subject(finding: Finding) -> str:
@@ -183,7 +184,7 @@ def _reasons(vm: VM, action: Action, bad: tuple[Finding, ...]) -> Iterator[str]:
         follows = _on_fail_text(vm, action, bad)
         yield with_reason(f"the migration of {vm.id} would fail", in_words(first)) + f"; {follows}"
     for finding in others:
-        yield f"also: {in_words(finding)}"
+        yield with_label("also", in_words(finding))
 
 
 def _on_fail_text(vm: VM, action: Action, bad: tuple[Finding, ...]) -> str:
@@ -234,7 +235,7 @@ def why_bans_protect(vm: VM, findings: Sequence[Finding]) -> Iterator[str]:
         there = (each for each in findings if each.node == ban.node and _stands(each))
         fault = next((each for each in there if each.affects(vm.id, vm.node or "", ban.node)), None)
         if fault is not None:
-            what = f"a fault on {ban.node}: {fault.seen}"
+            what = with_reason(f"a fault on {ban.node}", fault.seen)
             yield f"{ban.id} protects {vm.id} from {what}. Fix that first"
 
 

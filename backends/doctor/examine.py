@@ -52,6 +52,7 @@ from backends.model.findings import (
 from backends.model.impact import HARMLESS, Start
 from backends.model.plan import Prediction
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 _COMMON = Check(Topic.NODE, "answers", lambda _: (), common_probes.probes, on_every_node=("login",))
 """Probes whose answers several checks use."""
@@ -156,7 +157,7 @@ async def _missing(predicting: asyncio.Task[None], limit_s: float) -> str:
     except TimeoutError:
         return f"the scheduler did not answer within {limit_s:g} s of the node checks"
     except VmferryError as error:
-        return f"the scheduler did not answer: {error.what}"
+        return with_reason("the scheduler did not answer", error.what)
     return ""
 
 
@@ -239,7 +240,7 @@ def _run_check(
         if missing and not any(_explains_silence(check, each, node) for each in findings):
             outputs = (context.output(node, name) for name in missing)
             why = next((each.said for each in outputs if each.is_skipped), "no answer in time")
-            seen = f"{', '.join(missing)}: {why}"
+            seen = with_reason(", ".join(missing), why)
             findings.append(unknown(seen, node=node))
     for finding in findings:
         if check.code and finding.code is None and finding.check == check.name:
@@ -287,7 +288,7 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
         elif node.name not in context.nodes:
             yield replace(silent, seen=f"it is {node_state_text(node.state)}: not examined")
         elif facts is None or facts.error is not None:
-            seen = f"it could not be queried: {facts.error if facts else 'no answer'}"
+            seen = with_reason("it could not be queried", facts.error if facts else "no answer")
             doubt = Doubt.CANNOT_ASK if facts and facts.denied else Doubt.NO_ANSWER
             yield replace(silent, seen=seen, doubt=doubt)
         elif (user := context.output(node.name, common_probes.USER.name).stdout.strip()) not in (

@@ -15,8 +15,10 @@ from backends.domain.model import Domain
 from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
 from backends.model.impact import Impact
+from backends.model.text import with_reason
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import parse
 
@@ -166,11 +168,12 @@ def unanswered(
 ) -> Finding:
     """An unknown finding, for a probe that did not answer or could not run."""
     if not output.answered:
-        seen = f"{what}: {output.said if output.is_skipped else 'no answer in time'}"
+        reason = output.said if output.is_skipped else "no answer in time"
     elif output.missing:
-        seen = f"{what}: the command for it is not installed there"
+        reason = "the command for it is not installed there"
     else:
-        seen = f"{what}: {output.said or f'exit code {output.exit_status}'}"
+        reason = cite(output.said) or f"exit code {output.exit_status}"
+    seen = with_reason(what, reason)
     doubt = Doubt.CANNOT_ASK if output.missing else Doubt.NO_ANSWER
     return Finding(topic, check, State.UNKNOWN, seen, node=node, impact=impact, doubt=doubt)
 
@@ -180,4 +183,6 @@ def decode(text: str, kind: type[T], what: str) -> T:
     try:
         return msgspec.json.decode(text.encode(errors="replace"), type=kind)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-        raise BadAnswer(f"{what} returned output that cannot be parsed: {error}") from error
+        raise BadAnswer(
+            f"{what} returned output that cannot be parsed ({cite(str(error))})"
+        ) from error

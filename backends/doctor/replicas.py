@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from backends.doctor.checks.storage.kind import Daemons, Kind, Need, Service, Spare
 from backends.doctor.checks.storage.kinds import KINDS
 from backends.model.findings import Probe, ProbeResult
+from backends.model.text import with_reason
 
 
 def parse_daemons(processes: ProbeResult) -> Daemons:
@@ -34,4 +35,4 @@ def replica_probes(daemons: Daemons) -> list[Probe]:
 def describe_need(kind: Kind, node: str, need: Need) -> str:
     if need.spare is Spare.UNKNOWN:
         return f"{node} serves {kind.name}: not checked whether the guests can do without that"
-    return f"{kind.name} needs {node}: {need.reason}"
+    return with_reason(f"{kind.name} needs {node}", need.reason)

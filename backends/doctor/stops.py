@@ -19,6 +19,7 @@ from backends.model.cluster import VM
 from backends.model.findings import Doubt, Finding, Probe, Report, State, Topic
 from backends.model.impact import Impact, Start, Stop
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 _LIMIT_S = 3
 """Seconds for each probe. A guest is often stopped because its storage hangs."""
@@ -82,7 +83,8 @@ def _report_undescribed(context: CheckContext) -> Iterator[Finding]:
             continue
         facts, output = context.facts.get(vm.node), context.output(vm.node, DOMAINS)
         if facts is not None and facts.error is not None:
-            seen, is_late = f"{vm.node} could not be queried: {facts.error}", not facts.denied
+            seen = with_reason(f"{vm.node} could not be queried", facts.error)
+            is_late = not facts.denied
         else:
             seen, is_late = f"libvirt on {vm.node} did not describe it", not output.answered
         yield Finding(

@@ -10,6 +10,7 @@ from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.commands import sets_migration_parameter
 from backends.model.findings import TROUBLE, Code, Finding, Fix, Report, State
 from backends.model.impact import Now
+from backends.model.text import with_label, with_reason
 
 
 class FixLine(Struct, frozen=True):
@@ -68,7 +69,7 @@ def first_step(findings: Iterable[Finding]) -> str | None:
     first = groups[0][0]
     where = f" ({place(first)})" if place(first) else ""
     count = f", of {len(groups)} errors" if len(groups) > 1 else ""
-    return f"fix first{count}: {first.seen}{where}"
+    return with_label(f"fix first{count}", first.seen + where)
 
 
 def place(finding: Finding) -> str:
@@ -157,7 +158,7 @@ def verdict(findings: Iterable[Finding], mobility: Mobility) -> str:
     if checks and kind is not MobilityKind.UNKNOWN:
         said += f", but not everywhere ({checks})" if kind.is_live else f" ({checks})"
     elif not checks and mobility.why is not None:
-        said += f": {mobility.why}"
+        said = with_reason(said, mobility.why)
     elif kind is MobilityKind.LIVE and any(each.state is State.UNKNOWN for each in findings):
         said += ", as far as is known"
     return said

@@ -15,11 +15,11 @@ _SAYS_NOTHING = re.compile(
 )
 
 
-def cite(message: str, resource: str) -> str:
-    """Prepare another program's message about a resource for use in a sentence. Drop the name that
+def cite(message: str, resource: str = "") -> str:
+    """Prepare another program's message for use in a sentence. Drop the name of the resource, which
     agents put first, and quote the rest if it has colons of its own."""
     message = message.removeprefix(f"{resource}: ")
-    return f'"{message}"' if ": " in message else message
+    return '"' + message.replace('"', "'") + '"' if ": " in message else message
 
 
 class FailedOperation(Struct, frozen=True):

@@ -14,6 +14,7 @@ _BINARY = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
 MOST = 6
 _QUOTED = re.compile(r'"[^"]*"|`[^`]*`')
+_QUOTED_OR_COLON = re.compile(f"({_QUOTED.pattern})|: ")
 
 
 def percent_of(part: float | None, whole: float | None) -> float | None:
@@ -121,12 +122,24 @@ def count_colons(text: str) -> int:
 
 
 def with_reason(statement: str, reason: str | None) -> str:
-    """Append the reason after a colon, or in parentheses if either already has a colon."""
+    """Append the reason after a colon, or in parentheses if either already has a colon. If both
+    have one, that of the reason becomes a comma."""
     if not reason:
         return statement
+    if count_colons(statement):
+        reason = _without_colons(reason)
     if count_colons(statement) or count_colons(reason):
         return f"{statement} ({reason})"
     return f"{statement}: {reason}"
+
+
+def with_label(label: str, text: str) -> str:
+    """Put a label such as "also" before a text, whose own colons become commas."""
+    return f"{label}: {_without_colons(text)}"
+
+
+def _without_colons(text: str) -> str:
+    return _QUOTED_OR_COLON.sub(lambda found: found[1] or ", ", text)
 
 
 def natural(name: str) -> tuple[tuple[int, int, str], ...]:

@@ -58,7 +58,7 @@ from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
-from backends.model.text import all_of, moment_text, some_of
+from backends.model.text import all_of, moment_text, some_of, with_label
 
 _Problems = tuple[Problem, ...]
 _FULL_PERCENT = 97
@@ -498,9 +498,9 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
         follows = finding.involves(faulty) and finding.code is not Code.MOUNT_HUNG
         if grade is not None and not (finding.in_state or finding.cause or follows):
             where = f" on {finding.node}" if finding.node else ""
-            whose = f"{finding.vm}: " if finding.vm else ""
             what = f"{finding.check}{where}"
-            text = whose + ("" if finding.seen.startswith(what) else f"{what}: ") + finding.seen
+            text = finding.seen if finding.seen.startswith(what) else with_label(what, finding.seen)
+            text = with_label(finding.vm, text) if finding.vm else text
             fault = f"{finding.topic}: {finding.check}: {finding.why}"
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node

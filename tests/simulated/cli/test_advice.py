@@ -19,8 +19,8 @@ from support.waiting import PATIENCE_S
 from support.workflow_helpers import written
 
 REASON = (
-    "the migration of web1 would fail (ssh on alpha: qemu+ssh://bravo/system cannot be reached: "
-    "Cannot recv data: Host key verification failed.: Connection reset by peer); Pacemaker would "
+    "the migration of web1 would fail (ssh on alpha: qemu+ssh://bravo/system cannot be reached, "
+    '"Cannot recv data: Host key verification failed.: Connection reset by peer"); Pacemaker would '
     "then stop web1 and start it again"
 )
 

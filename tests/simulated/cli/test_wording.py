@@ -8,15 +8,15 @@ import pytest
 
 from backends.clusters.simulated.scenarios import SCENARIOS
 from backends.model.failures import cite
-from backends.model.text import count_colons, with_reason
+from backends.model.text import count_colons, with_label, with_reason
 
-COMMANDS = ("status", "why web1", "since -12h", "audit", "evacuate alpha --dry-run")
+COMMANDS = ("status", "why web1", "since -12h", "audit", "doctor", "evacuate alpha --dry-run")
 FURTHER_COMMANDS = {
     "calm": ("rolling-reboot --dry-run", "fence-test alpha --dry-run"),
     "no-probes": ("abort web1 --dry-run",),
     "node-loss": ("why delta",),
     "night": ("why alpha",),
-    "unfit": ("doctor", "rolling-reboot --dry-run"),
+    "unfit": ("rolling-reboot --dry-run",),
 }
 LABEL = re.compile(r"^(vmferry|warning|note|why|because): ")
 
@@ -39,8 +39,14 @@ def test_a_message_has_one_colon_at_most(vmferry, scenario):
         ("web1 failed at 02:13", "no disk", "web1 failed at 02:13: no disk"),
         ("web1 stays", "ssh: no key", "web1 stays (ssh: no key)"),
         ("web1: stopped", "no quorum", "web1: stopped (no quorum)"),
+        ("web1: stopped", 'ssh: "a: b"', 'web1: stopped (ssh, "a: b")'),
+        ("web1 failed", cite('no "disk: a"'), "web1 failed: \"no 'disk: a'\""),
         ("web1 failed", cite("web1: error: no disk", "web1"), 'web1 failed: "error: no disk"'),
     ],
 )
 def test_a_reason_adds_no_second_colon(statement, reason, text):
     assert with_reason(statement, reason) == text
+
+
+def test_a_label_takes_the_only_colon_outside_quotations():
+    assert with_label("also", 'ssh: "a: b" at 02:13') == 'also: ssh, "a: b" at 02:13'

@@ -136,7 +136,7 @@ async def test_a_hung_mount_on_a_survivor_is_a_caveat(backend):
     }
     target = first_fate(await audit(backend)).target
     backend.answers[target]["storage places"] = ProbeResult()
-    hung = f"disks on {target}: storage places: no answer in time"
+    hung = f"disks on {target}: storage places, no answer in time"
     assert any(hung in each for each in (await audit_with(backend)).caveats)
 
 

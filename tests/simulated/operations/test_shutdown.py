@@ -166,7 +166,7 @@ async def test_sbd_resets_the_last_of_two_nodes_without_its_disks(
     backend.count_votes_as(quorum)
     backend.options = {"have-watchdog": "true", "stonith-watchdog-timeout": "10s"}
     backend.answers["sbd"] = ProbeResult(0, f"startmode always\n{disks}\n")
-    assert ("the watchdog resets" in await verdict(backend)) is resets
+    assert ("the watchdog would reset" in await verdict(backend)) is resets
     assert bool((await plan_rolling_reboot(backend)).left_out) is resets
     assert bool(await complaints(backend, "sbd")) is (resets or "1 " in disks)
 

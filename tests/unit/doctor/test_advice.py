@@ -110,7 +110,7 @@ def test_a_migration_that_would_fail_is_a_reboot_with_the_reason_first() -> None
     assert (verdict.kind, verdict.reboots) == (REBOOT, ("web1",))
     assert verdict.reasons == (
         "the migration of web1 would fail (tcp on alpha: qemu+tcp://bravo/system cannot be "
-        "reached: Connection refused); Pacemaker would then stop web1 and start it again",
+        "reached, Connection refused); Pacemaker would then stop web1 and start it again",
     )
     assert not verdict.restarts("web1")
 
@@ -151,9 +151,11 @@ def test_what_pacemaker_answers_is_said_and_counted(
 
 def test_every_reason_is_told_and_the_harm_before_the_rest() -> None:
     first, *others = advised(REFUSED_THERE, OTHER_DISK).reasons
-    assert first.startswith("the migration would harm web1 (disks: vda: /dev/sdb")
+    assert first.startswith("the migration would harm web1 (disks: vda, /dev/sdb")
     assert "its data is lost" in first
-    assert others == [f"also: tcp on alpha: {REFUSED_THERE.seen}"]
+    assert others == [
+        "also: tcp on alpha, qemu+tcp://bravo/system cannot be reached, Connection refused"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -158,7 +158,7 @@ async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
         )
         for finding in dict.fromkeys(related):
             where = f" on {finding.node}" if finding.node else ""
-            say(f"the doctor finds{where}: {finding.seen}", Tone.BAD)
+            say(with_reason(f"the doctor finds{where}", finding.seen), Tone.BAD)
             for line in fix_lines(report, [finding]):
                 say(f"  {line.bullet}{line}", Tone.QUIET)
 

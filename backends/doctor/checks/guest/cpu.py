@@ -15,6 +15,7 @@ from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
 from backends.domain.model import Machine
+from backends.model.failures import cite
 from backends.model.findings import (
     Doubt,
     Finding,
@@ -146,7 +147,7 @@ def _judge_target(
                 Topic.CPU,
                 "cpu",
                 State.WRONG,
-                f"its CPU cannot run there: {_lacking(output)}",
+                f"its CPU cannot run there: {cite(_lacking(output))}",
                 "a migration fails at the moment the guest resumes there",
                 target,
                 vm,

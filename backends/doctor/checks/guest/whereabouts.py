@@ -12,7 +12,7 @@ from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import UNPROTECTED, Impact, Now
-from backends.model.text import all_of
+from backends.model.text import all_of, with_reason
 from backends.pacemaker.domains import advise_renaming, is_usable_name
 
 CHECK_NAME = "where it runs"
@@ -55,7 +55,7 @@ def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Find
     if len(nodes) == 1:
         why = "Pacemaker may start a second copy on the same disk"
     if vm.found_on:
-        why += f": {advise_on_sighting(cluster, vm)}"
+        why = with_reason(why, advise_on_sighting(cluster, vm))
     look = shlex.join(("virsh", "-c", "qemu:///system", "dominfo", vm.domain or vm.id))
     fixes = tuple(Fix((look,), node=node) for node in nodes if len(nodes) > 1)
     return Finding(

@@ -21,6 +21,7 @@ from backends.doctor.checks.network.listener_fixes import (
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
+from backends.model.failures import cite
 from backends.model.findings import (
     Code,
     Family,
@@ -41,6 +42,7 @@ from backends.model.impact import (
     UNPROTECTED,
 )
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 UNITS = (
     "libvirtd.socket",
@@ -135,7 +137,9 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         Topic.LIBVIRT,
         "daemon",
         State.WRONG,
-        "virsh is not installed" if answer.missing else f"libvirt does not answer: {answer.said}",
+        "virsh is not installed"
+        if answer.missing
+        else f"libvirt does not answer: {cite(answer.said)}",
         "no VM can be moved to or from here: the resource agent needs virsh, which needs libvirt",
         node,
         fixes=_INSTALL if answer.missing else _fixes_for_no_answer(daemon),
@@ -190,7 +194,7 @@ def _judge_transport(
             Topic.LIBVIRT,
             check,
             State.WRONG,
-            f"{seen}: {daemon.why_silent(transport, bound=bool(addresses))}",
+            with_reason(seen, daemon.why_silent(transport, bound=bool(addresses))),
             f"no VM that uses {transport} can migrate to this node: its migration fails at once",
             node,
             fixes=fixes_for_silence(daemon, transport, used),

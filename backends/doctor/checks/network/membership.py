@@ -103,7 +103,7 @@ def _judge_sbd(context: CheckContext, node: str, votes: Votes) -> Finding:
         )
     dumps = [f"sbd -d {shlex.quote(disk)} dump" for disk in sbd.dead]
     if votes.two_node and sbd.why_reset_alone:
-        why = "when the other node leaves, the watchdog resets this one with all its guests"
+        why = "if the other node left, the watchdog would reset this one with all its guests"
         fix = dumps or ["man corosync-qdevice    # or give SBD a shared disk: man sbd"]
         return _fault(_SBD, State.WRONG, node, sbd.why_reset_alone, why, *fix)
     if sbd.dead:

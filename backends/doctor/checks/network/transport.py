@@ -38,6 +38,7 @@ from backends.doctor.uris import (
     target_decides,
     transport_of,
 )
+from backends.model.failures import cite
 from backends.model.findings import (
     Code,
     Doubt,
@@ -212,7 +213,7 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
                 Topic.TRANSPORT,
                 transport,
                 State.WRONG,
-                f"{uri} cannot be reached: {_error(output)}",
+                f"{uri} cannot be reached: {cite(_error(output))}",
                 f"a live migration that way over {transport} fails at once",
                 source,
                 fixes=_fixes(context, source, target, uri, output),
@@ -360,7 +361,7 @@ def _blocked(
         Topic.TRANSPORT,
         "migration ports",
         State.WRONG,
-        f"port {last} of {target}: {said}",
+        f"port {last} of {target}: {cite(said)}",
         f"the RAM of a VM is sent to a port in {first}–{last} there, and does not arrive",
         source,
         fixes=_firewall(target, f"{first}-{last}/tcp"),

@@ -13,7 +13,7 @@ from backends.model.cluster import VM, VMState
 from backends.model.findings import Finding, MigrationPath, State, Topic
 from backends.model.impact import MIGRATION_UNKNOWN, RESTARTS
 from backends.model.plan import Action, ActionKind, Prediction
-from backends.model.text import any_of
+from backends.model.text import any_of, with_reason
 
 _CHECK = "dependencies"
 
@@ -36,7 +36,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         known = context.cluster.vm(vm)
         predictions = context.predictions.get(vm)
         if predictions is None:
-            seen = f"how its dependencies affect a move: {context.not_predicted}"
+            seen = with_reason("how its dependencies affect a move", context.not_predicted)
             yield Finding(
                 Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm, impact=MIGRATION_UNKNOWN
             )

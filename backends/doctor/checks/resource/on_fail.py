@@ -24,6 +24,7 @@ from backends.doctor.resources import ConfiguredOperation, Resource
 from backends.model import commands
 from backends.model.findings import Finding, Fix, State, Topic
 from backends.model.impact import MIGRATION_RISKY, MIGRATION_UNKNOWN, UNPROTECTED
+from backends.model.text import with_reason
 from backends.pacemaker.config.options import on_fail
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
@@ -96,7 +97,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             "abandoned operation",
             State.WARNING,
             describe_record(record),
-            describe_cost(record) + (f": {step.text}" if record.unreadable else ""),
+            with_reason(describe_cost(record), step.text if record.unreadable else None),
             vm=record.resource if context.cluster.vm(record.resource) else None,
             fixes=(Fix((step.command,)),) if step.command else (),
             impact=UNPROTECTED,

@@ -27,6 +27,7 @@ from backends.doctor.checks.storage.kind import (
 )
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
+from backends.model.failures import cite
 from backends.model.findings import (
     NO_ANSWER,
     Doubt,
@@ -48,6 +49,7 @@ from backends.model.impact import (
     Now,
 )
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 _CEPHFS = frozenset({"ceph", "fuse.ceph", "fuse.ceph-fuse"})
 _PROTOCOLS = _CEPHFS | {"rbd"}
@@ -140,7 +142,7 @@ def _not_checked(reason: str, vms: tuple[str, ...] = ()) -> Finding:
         Topic.STORAGE,
         _OPENS,
         State.UNKNOWN,
-        f"RBD images were not checked: {reason}",
+        with_reason("RBD images were not checked", reason),
         "a guest cannot migrate to a node that cannot open its image",
         concerns=vms,
         impact=RUN_UNKNOWN,
@@ -169,7 +171,7 @@ def _judge_failure(context: CheckContext, pool: _Pool, node: str, error: str) ->
         Topic.STORAGE,
         _OPENS,
         State.WRONG,
-        f"QEMU cannot open {pool.image}: {error}",
+        f"QEMU cannot open {pool.image}: {cite(error)}",
         "a guest with a disk there can neither migrate to this node nor start on it",
         impact=CANNOT_RUN,
     )

@@ -16,6 +16,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN, STORAGE_DOWN
 from backends.model.replace import replace
@@ -80,7 +81,7 @@ def parse_lockspaces(text: str) -> tuple[Lockspace, ...]:
     found: list[dict[str, str]] = []
     lines = [line for line in text.splitlines() if line.strip()]
     if lines and lines[0].strip() != "dlm lockspaces":
-        raise BadAnswer(f"dlm_tool gave an unexpected answer: {lines[0][:80]!r}")
+        raise BadAnswer(f"dlm_tool gave an unexpected answer: {cite(repr(lines[0][:80]))}")
     for line in lines[1:]:
         key, *rest = line.split(None, 1)
         if key == "name":
@@ -104,7 +105,7 @@ def parse_dlm(text: str) -> Dlm:
         return Dlm(running=False)
     match = re.match(r"cluster nodeid \d+ quorate ([01]) ", text.lstrip())
     if match is None:
-        raise BadAnswer(f"dlm_tool gave an unexpected answer: {text[:80]!r}")
+        raise BadAnswer(f"dlm_tool gave an unexpected answer: {cite(repr(text[:80]))}")
     return Dlm(running=True, quorate=match[1] == "1")
 
 
@@ -112,13 +113,15 @@ def parse_o2cb(text: str) -> O2cb:
     """Parse the output of `O2CB`: the cluster stack, then `o2cb status`. Raises `BadAnswer`."""
     stack, _, status = text.partition("\n")
     if not re.fullmatch(r"[a-z0-9_]{1,16}", stack.strip()):
-        raise BadAnswer(f"OCFS2 named no cluster stack: {stack[:80]!r}")
+        raise BadAnswer(f"OCFS2 named no cluster stack: {cite(repr(stack[:80]))}")
     online = re.search(r'^Checking O2CB cluster "?[^":\n]*"?: (\w+)', status, re.MULTILINE)
     heartbeat = re.search(r"^Checking O2CB heartbeat: (.+)$", status, re.MULTILINE)
     if stack.strip() == "o2cb" and online is None:
         if "Not loaded" in status or "Not mounted" in status:
             return O2cb("o2cb", online=False)
-        raise BadAnswer(f"o2cb did not say whether its cluster is online: {status[:80]!r}")
+        raise BadAnswer(
+            f"o2cb did not say whether its cluster is online: {cite(repr(status[:80]))}"
+        )
     return O2cb(
         stack.strip(),
         online[1] == "Online" if online else None,

@@ -16,7 +16,7 @@ from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNCLEAN_STOP, UNPROTECTED, Impact, Start
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.model.text import all_of
+from backends.model.text import all_of, with_reason
 from backends.pacemaker.cib.locations import Restriction, is_cli_constraint
 
 _FENCE_HANDLER = "drbd-fence-by-handler-"
@@ -133,14 +133,16 @@ def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
         return replace(finding, state=State.NOT_USED)
     nodes = restriction.banned or restriction.preferred
     clear = Fix(tuple(str(commands.clear_move(resource, node)) for node in nodes))
-    return replace(finding, why=f"a move or a ban left it behind: {why}", fixes=(clear,))
+    return replace(finding, why=with_reason("a move or a ban left it behind", why), fixes=(clear,))
 
 
 def _of_fence_handler(context: CheckContext, restriction: Restriction, finding: Finding) -> Finding:
     """Until the replicas are the same again, this constraint keeps guests from stale data."""
     resources = (context.configuration.resources[each] for each in restriction.primitives)
     if all(drbd.is_in_sync(context, each.parameters.get("drbd_resource")) for each in resources):
-        why = f"DRBD's fence handler left it behind, and the replicas are in sync: {finding.why}"
+        why = with_reason(
+            "DRBD's fence handler left it behind, and the replicas are in sync", finding.why
+        )
         delete = Fix((str(commands.delete_constraint(restriction.id)),))
         return replace(finding, why=why, fixes=(delete,))
     why = f"{finding.why}. Leave it until DRBD is in sync: it keeps them from outdated data"

@@ -21,6 +21,7 @@ from backends.doctor.resources import Resource
 from backends.domain.model import Disk
 from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.failures import cite
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, State, Topic
 from backends.model.impact import (
     CANNOT_RUN,
@@ -209,7 +210,7 @@ def _of_path(
     home = where.get(vm.node or "")
     faults = {node: fault for node, place in where.items() if (fault := place.fault)}
     for node, fault in faults.items():
-        seen = f"{disk.target}: {disk.path} cannot be read: {fault}"
+        seen = f"{disk.target}: {disk.path} cannot be read ({cite(fault)})"
         why = "QEMU cannot use the disk there: the migration fails"
         fix = Fix(("lsblk --paths --output NAME,STATE,TRAN", "journalctl -k -p warning"))
         impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN

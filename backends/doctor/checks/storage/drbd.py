@@ -46,7 +46,7 @@ from backends.model.impact import (
 )
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet
-from backends.model.text import all_of
+from backends.model.text import all_of, with_label, with_reason
 
 T = TypeVar("T")
 
@@ -190,7 +190,7 @@ def list_stale_signs(
         for peer in () if is_stopped else view.resource.peers:
             findings += _of_peer(context, node, peer, use)
         signs += (
-            f"DRBD on {node} reports for {view.resource.name}: {each.seen}"
+            with_reason(f"DRBD on {node} reports for {view.resource.name}", each.seen)
             for each in findings
             if each.state is State.WRONG and each.is_between(source, target)
         )
@@ -314,7 +314,7 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     for finding in problems or [
         _finding(State.OK, f"{primaries}, connected, up to date", "", impact=HARMLESS)
     ]:
-        yield replace(finding, seen=f"{view.resource.name}: {finding.seen}", node=node)
+        yield replace(finding, seen=with_label(view.resource.name, finding.seen), node=node)
 
 
 def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
@@ -326,7 +326,7 @@ def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Find
         why = f"a second mount destroys the {use.local_filesystem} on it"
         migrates = any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms)
         if migrates and not net.two_primaries:
-            why = f"no live migration is possible, and that has to stay so: {why}"
+            why = with_reason("no live migration is possible, and that has to stay so", why)
             yield _finding(State.WRONG, "only one node may be primary", why, impact=MIGRATION_FAILS)
     elif net.two_primaries is None and not opened:
         yield _finding(

@@ -16,6 +16,7 @@ import msgspec
 
 from backends.doctor.probes import decode
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
@@ -133,12 +134,14 @@ def _text_status(text: str) -> tuple[Resource, ...]:
         pairs = dict(word.split(":", 1) for word in words if ":" in word)
         if indent == 0:
             if "role" not in pairs or ":" in words[0]:
-                raise BadAnswer(f"drbdsetup status gave an unexpected answer: {line[:80]!r}")
+                raise BadAnswer(
+                    f"drbdsetup status gave an unexpected answer: {cite(repr(line[:80]))}"
+                )
             found.append(Resource(words[0], pairs["role"]))
             in_peer = False
             continue
         if not found:
-            raise BadAnswer(f"drbdsetup status gave an unexpected answer: {line[:80]!r}")
+            raise BadAnswer(f"drbdsetup status gave an unexpected answer: {cite(repr(line[:80]))}")
         if indent == 2:
             in_peer = ":" not in words[0] or "node-id" in pairs
         if in_peer and indent == 2:

@@ -29,6 +29,7 @@ from backends.doctor.checks.storage.paths import Mount
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
 from backends.domain.model import Disk
+from backends.model.failures import cite
 from backends.model.findings import (
     NO_ANSWER,
     Doubt,
@@ -120,9 +121,12 @@ def _judge_read(context: CheckContext, node: str, volume: Volume) -> Iterator[Fi
     if "read 512/512 bytes" in output.stdout:
         return
     if failed := re.search(r"read failed: (.*)", output.stdout):
-        seen, impact = f"QEMU cannot read from the volume {volume.name}: {failed[1]}", STORAGE_DOWN
+        seen, impact = (
+            f"QEMU cannot read from the volume {volume.name}: {cite(failed[1])}",
+            STORAGE_DOWN,
+        )
     elif failed := re.search(r"can't open device json:.*\}: (.*)", output.stderr):
-        seen, impact = f"QEMU cannot open the volume {volume.name}: {failed[1]}", CANNOT_RUN
+        seen, impact = f"QEMU cannot open the volume {volume.name}: {cite(failed[1])}", CANNOT_RUN
     else:
         what = f"reading from the volume {volume.name} with qemu-io"
         unknown = unanswered(Topic.STORAGE, _CHECK, node, what, output, RUN_UNKNOWN)

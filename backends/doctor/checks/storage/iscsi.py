@@ -12,6 +12,7 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.kind import Kind, Question, Service
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.findings import (
     Code,
     Family,
@@ -64,12 +65,12 @@ def parse_sessions(output: ProbeResult) -> tuple[Session, ...]:
     if output.exit_status == NO_OBJECTS:
         return ()
     if not output.ok:
-        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {output.said}")
+        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {cite(output.said)}")
     found = []
     for line in output.lines:
         match = _SESSION.fullmatch(line.strip())
         if match is None:
-            raise BadAnswer(f"iscsiadm gave an unexpected answer: {line[:80]!r}")
+            raise BadAnswer(f"iscsiadm gave an unexpected answer: {cite(repr(line[:80]))}")
         found.append(Session(match["portal"], match["target"]))
     return tuple(found)
 
@@ -91,7 +92,7 @@ def parse_records(output: ProbeResult) -> dict[str, str]:
     if output.exit_status == NO_OBJECTS:
         return {}
     if not output.ok:
-        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {output.said}")
+        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {cite(output.said)}")
     found: dict[str, str] = {}
     target = ""
     for line in output.lines:

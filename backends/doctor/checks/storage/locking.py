@@ -24,6 +24,7 @@ from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, NOW_UNKNOWN, RUN_UNKNOWN, UNPROTECTED, Impact
 from backends.model.replace import replace
@@ -58,7 +59,7 @@ def parse_settings(text: str) -> Settings:
     for line in filter(str.strip, text.splitlines()):
         match = _SETTING.fullmatch(line)
         if match is None or match["file"] not in found:
-            raise BadAnswer(f"a setting in an unknown format: {line[:80]!r}")
+            raise BadAnswer(f"a setting in an unknown format: {cite(repr(line[:80]))}")
         found[match["file"]][match["key"]] = match["value"].strip("\"'")
     qemu, of_sanlock, of_lockd = (found[file] for file in _FILES)
     manager = qemu.get("lock_manager", "")
@@ -235,7 +236,7 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
         there = {node: place for node, place in where.items() if place.exists}
         for node in missing:
             if error := where[node].error:
-                seen, why = f"{path} cannot be read: {error}", "no disk can be locked there"
+                seen, why = f"{path} cannot be read: {cite(error)}", "no disk can be locked there"
                 yield Finding(
                     Topic.LOCKING,
                     "directory",
@@ -247,7 +248,7 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                 )
                 continue
             fault = where[node].fault
-            seen = f"{path} cannot be read: {fault}" if fault else f"there is no {path}"
+            seen = f"{path} cannot be read: {cite(fault)}" if fault else f"there is no {path}"
             finding = _bad_directory(node, seen, path, CANNOT_RUN)
             # Another mount there would hide the locks of the other nodes.
             managed = providers.filesystem(context, path_info.PathInfo(path))

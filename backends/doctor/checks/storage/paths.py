@@ -276,7 +276,7 @@ def sharing(places: Mapping[str, PathInfo], same_groups: frozenset[str]) -> tupl
     if len({place.identity for place in all_places}) == 1 and all_places[0].identity:
         return Sharing.SHARED, "the same file on every node"
     if _are_distinct(all_places):
-        listed = "; ".join(f"{node}: {place.path}" for node, place in places.items())
+        listed = "; ".join(f"{place.path} on {node}" for node, place in places.items())
         return Sharing.DIFFERENT, f"a different disk on each node ({listed})"
     if all(place.is_block for place in all_places):
         return _sharing_of_devices(places, same_groups)
@@ -314,7 +314,7 @@ def _sharing_of_devices(
         return Sharing.UNKNOWN, "a disk without a world wide name"
     if frozenset.intersection(*wwns):
         return Sharing.SHARED, f"on the LUN {', '.join(sorted(frozenset.intersection(*wwns)))}"
-    listed = "; ".join(f"{node}: {', '.join(sorted(p.wwns))}" for node, p in places.items())
+    listed = "; ".join(f"{', '.join(sorted(p.wwns))} on {node}" for node, p in places.items())
     return Sharing.DIFFERENT, f"a different disk on each node ({listed})"
 
 

@@ -11,6 +11,7 @@ from itertools import count
 from msgspec import Struct
 
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 from backends.model.findings import (
     Finding,
     Fix,
@@ -71,13 +72,15 @@ def parse_status(output: ProbeResult) -> Status:
             case "s":
                 space = _LOCKSPACE.fullmatch(line)
                 if space is None:
-                    raise BadAnswer(f"sanlock listed a lockspace in unknown format: {line[:80]!r}")
+                    raise BadAnswer(
+                        f"sanlock listed a lockspace in unknown format: {cite(repr(line[:80]))}"
+                    )
                 path = space["path"].replace("\\:", ":")
                 found.append(Lockspace(space["name"], int(space["id"]), path))
             case "daemon" | "p" | "r":
                 pass
             case _:
-                raise BadAnswer(f"sanlock gave an unexpected answer: {line[:80]!r}")
+                raise BadAnswer(f"sanlock gave an unexpected answer: {cite(repr(line[:80]))}")
     return Status(True, tuple(found))
 
 
@@ -96,7 +99,7 @@ def parse_hosts(text: str) -> dict[str, frozenset[int]]:
             if host["timestamp"] != "0":
                 found[name] |= {int(host["id"])}
         else:
-            raise BadAnswer(f"sanlock gave an unexpected answer: {line[:80]!r}")
+            raise BadAnswer(f"sanlock gave an unexpected answer: {cite(repr(line[:80]))}")
     return found
 
 

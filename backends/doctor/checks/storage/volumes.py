@@ -23,6 +23,7 @@ from backends.domain.model import Disk
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN
 from backends.model.replace import replace
+from backends.model.text import with_label
 
 PLACES = "storage volume places"
 _SCRIPT = r"""
@@ -108,7 +109,7 @@ def judge(
                 Topic.STORAGE,
                 "disks",
                 State.WRONG,
-                f"{disk.target}: {lack.seen}",
+                with_label(disk.target, lack.seen),
                 "libvirt neither starts nor receives a guest there whose volume it cannot look up",
                 node,
                 resource.id,
