@@ -14,6 +14,7 @@ from backends.clusters.ssh.control_master import ControlMaster, MasterSession
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
+from backends.model.failures import cite
 
 Connection: TypeAlias = asyncssh.SSHClientConnection | ControlMaster
 Session: TypeAlias = "asyncssh.SSHClientProcess[bytes] | MasterSession"
@@ -95,8 +96,8 @@ class SshProcess:
         if self.group is None and status is not None and status >= 0:
             said = (self._stdout.preface + self._stderr.preface).decode(errors="replace")
             raise NotPermitted(
-                "its login shell did not run the command, and said:"
-                f" {' '.join(said.split()) or 'nothing'}",
+                "its login shell did not run the command"
+                f" ({cite(' '.join(said.split())) or 'no output'})",
                 fix="check the login shell there, its start-up files, ForceCommand in sshd_config,"
                 " and `command=` in authorized_keys",
             )

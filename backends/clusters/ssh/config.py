@@ -14,6 +14,7 @@ from pathlib import Path
 
 from backends.clusters.ssh.login import Address, Settings
 from backends.model.errors import BadConfiguration
+from backends.model.failures import cite
 
 _TOKENS = "ChiLlnpru"
 """The tokens of ssh_config(5) whose values are needed."""
@@ -81,9 +82,9 @@ def _ask_openssh(
             return _ask_openssh(address, user, file, _OLD_CARRIER)
         lines = " ".join(complaint.split()) or f"`ssh -G` exited with {answer.returncode}"
         raise BadConfiguration(
-            f"the SSH configuration cannot be used: {lines}",
+            f"the SSH configuration cannot be used ({cite(lines)})",
             where=address.host,
-            fix=f"`ssh -G {address.host}` says the same: correct the line that it names",
+            fix=f"`ssh -G {address.host}` says the same; correct the line that it names",
         )
     return parse(os.fsdecode(answer.stdout), home=home, host=address.host)
 

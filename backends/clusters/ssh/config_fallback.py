@@ -9,6 +9,7 @@ import asyncssh
 
 from backends.clusters.ssh.login import Address, Settings
 from backends.model.errors import BadConfiguration
+from backends.model.failures import cite
 
 _INSTALL_SSH = "install OpenSSH's client (ssh), which reads all of it"
 _IN_ONE_LINE = ("UserKnownHostsFile", "GlobalKnownHostsFile", "CanonicalDomains")
@@ -36,7 +37,7 @@ def read_by_asyncssh(address: Address, user: str | None, file: Path | None) -> S
         )
     except (ValueError, OSError) as error:
         raise BadConfiguration(
-            f"the SSH configuration cannot be used: {error}",
+            f"the SSH configuration cannot be used ({cite(str(error))})",
             where=address.host,
             fix=_INSTALL_SSH,
         ) from None

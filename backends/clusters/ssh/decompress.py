@@ -9,6 +9,7 @@ from __future__ import annotations
 import lzma
 
 from backends.model.errors import BadAnswer
+from backends.model.failures import cite
 
 _MAGIC = b"\xfd7zXZ\0"
 
@@ -25,7 +26,7 @@ def decompress(text: bytes, *, most_bytes: int) -> bytes:
     try:
         whole = unpacking.decompress(text, most_bytes)
     except lzma.LZMAError as error:
-        raise BadAnswer(f"a compressed answer that is damaged: {error}") from None
+        raise BadAnswer(f"a compressed answer that is damaged ({cite(str(error))})") from None
     if not unpacking.eof:
         cut = unpacking.needs_input
         wrong = "that is truncated" if cut else f"of more than {most_bytes >> 20} MiB"

@@ -31,6 +31,7 @@ from backends.model.errors import (
     LoginRefused,
     Unreachable,
 )
+from backends.model.failures import cite
 
 __all__ = ["Route", "close_connection", "dial", "route"]
 
@@ -122,13 +123,13 @@ async def _attempt(
         if client.trusted.keys and "host key" in str(error):
             raise host_key_type_changed(way, client) from None
         raise Unreachable(
-            f"no encryption algorithm in common: {error.reason}", where=way.address.host
+            f"no encryption algorithm in common ({cite(error.reason)})", where=way.address.host
         ) from None
     except asyncssh.PermissionDenied:
         raise login_refused(way, client) from None
     except asyncssh.ChannelOpenError as error:
         raise Unreachable(
-            f"the jump host cannot reach it: {error.reason}", where=way.address.host
+            f"the jump host cannot reach it ({cite(error.reason)})", where=way.address.host
         ) from None
     except (asyncssh.DisconnectError, TimeoutError, OSError) as error:
         if isinstance(error, asyncssh.DisconnectError) and "authentication fail" in error.reason:
@@ -138,7 +139,8 @@ async def _attempt(
         raise no_connection(way, error) from None
     except ValueError as error:
         raise BadConfiguration(
-            f"the SSH configuration or a key cannot be used: {error}", where=way.address.host
+            f"the SSH configuration or a key cannot be used ({cite(str(error))})",
+            where=way.address.host,
         ) from None
     finally:
         try:
@@ -317,7 +319,7 @@ def no_connection(way: Route, error: Exception) -> Unreachable:
     where = f"port {way.port} of {way.host}"
     fix = "check that the machine is up and that the network allows SSH"
     if isinstance(error, asyncssh.DisconnectError):
-        what, fix = f"the connection broke: {error.reason}", "check the log of sshd there"
+        what, fix = f"the connection broke ({cite(error.reason)})", "check the log of sshd there"
     elif isinstance(error, socket.gaierror):
         what = f"the name {way.host} cannot be resolved"
         fix = "check the spelling, or set its HostName in the SSH configuration"
@@ -327,7 +329,8 @@ def no_connection(way: Route, error: Exception) -> Unreachable:
     elif isinstance(error, TimeoutError):
         what = f"{where} does not answer within {way.connect_timeout_s:g} s"
     else:
-        what = f"{where} cannot be reached: {getattr(error, 'strerror', None) or error}"
+        reason = getattr(error, "strerror", None) or str(error)
+        what = f"{where} cannot be reached ({cite(reason)})"
     return Unreachable(what, where=way.address.host, fix=fix)
 
 
@@ -346,25 +349,25 @@ def untrusted(way: Route, client: Client, jump: str | None, reason: str) -> Unre
     key = client.shown
     if key is None:
         return HostKeyChanged(
-            f"its host key is not accepted: {reason}",
+            f"its host key is not accepted ({cite(reason)})",
             where=way.address.host,
             fix="ask its administrator which key is right",
         )
     kind = key.get_algorithm()
     shown = f"{kind} {key.get_fingerprint()}"
     if client.trusted.keys:
-        return _changed(way, client, f"its host key differs from the known one: {shown}")
+        return _changed(way, client, f"its host key differs from the known one ({shown})")
     scan = f"ssh-keyscan -t {kind.removeprefix('ssh-').split('-')[0]} -p {way.port} {way.host}"
     if jump is not None:
         scan = f"ssh {jump} {scan}"
     if way.alias:
         scan += f" | sed 's/^[^ ]*/{way.alias}/'"
     return HostKeyUnknown(
-        f"its host key is not known: {shown}",
+        f"its host key is not known ({shown})",
         where=way.address.host,
         fix=f"connect once with `ssh {f'-J {jump} ' if jump else ''}{way.address}` and compare this"
-        " fingerprint with the one the machine's console shows, or:"
-        f" {scan} >> {way.known_hosts.file_to_add_to}",
+        " fingerprint with the one the machine's console shows, or run"
+        f" `{scan} >> {way.known_hosts.file_to_add_to}`",
     )
 
 
@@ -384,11 +387,12 @@ def _changed(way: Route, client: Client, what: str) -> HostKeyChanged:
         for file in way.known_hosts.files
         if str(file) in files
     )
+    remove = f"run `{removal}`" if removal else "remove it there"
     return HostKeyChanged(
-        f"{what}; expected: {' and '.join(places)}",
+        f"{what}; the known key is in {' and '.join(places)}",
         where=way.address.host,
-        fix="another machine may be intercepting the connection: ask its administrator. If"
-        f" the key was changed on purpose: {removal or 'remove it there'}, then accept the new one",
+        fix="another machine may be intercepting the connection, so ask its administrator. If"
+        f" the key was changed on purpose, {remove}, then accept the new one",
     )
 
 
@@ -410,12 +414,12 @@ def login_refused(way: Route, client: Client, *, too_many: bool = False) -> Logi
     if methods and not client.keys_refused:
         state = "takes no key" if keys is None else "accepted the key"
         return LoginRefused(
-            f"the login as {way.user} was refused: the server {state}, and wants {methods}",
+            f"the login as {way.user} was refused (the server {state}, and wants {methods})",
             where=way.address.host,
             fix=interactive,
         )
     names = keys.names if keys else []
-    tried = f"keys offered: {', '.join(names)}" if names else "there was no key to offer"
+    tried = f"offered {', '.join(names)}" if names else "there was no key to offer"
     fixes = [
         f"put a key into {way.user}'s authorized_keys there",
         "log in with --user or --identity",
@@ -428,13 +432,13 @@ def login_refused(way: Route, client: Client, *, too_many: bool = False) -> Logi
     if too_many:
         fixes.insert(
             0,
-            "the server allows only a few keys to be tried (MaxAuthTries): name the right one with"
-            " IdentityFile in the SSH configuration",
+            "the server allows only a few keys to be tried (MaxAuthTries), so name the right one"
+            " with IdentityFile in the SSH configuration",
         )
     if keys and keys.need_agent:
         path = keys.need_agent[0]
         what = "needs a passphrase or a token"
-        fixes.insert(0, f"{path} {what}: load it into the agent with ssh-add {path}")
+        fixes.insert(0, f"{path} {what}, so load it into the agent with ssh-add {path}")
     if token := way.identities.token:
         fixes.append(f"load the keys of the smart card into the agent with ssh-add -s {token}")
     if "gssapiauthentication yes" in way.configuration and find_spec("gssapi") is None:

@@ -26,6 +26,7 @@ from backends.model.errors import (
     TimedOut,
     Unreachable,
 )
+from backends.model.failures import cite
 from backends.model.replace import replace
 
 LEEWAY_S = 5.0
@@ -245,9 +246,9 @@ class Host(ABC):
                     record.exit_status, record.stderr = status, errors.kept
                     await self._judged_by_sudo(argv, CommandResult(status, b"", errors.kept))
                     if status:
-                        said = as_line(errors.kept) or "no output"
+                        said = cite(as_line(errors.kept)) or "no output"
                         raise CommandFailed(
-                            f"{argv[0]} ended with exit code {status}: {said}", where=self.name
+                            f"{argv[0]} ended with exit code {status} ({said})", where=self.name
                         )
 
                 async with aclosing(lines()) as following:

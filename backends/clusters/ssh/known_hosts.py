@@ -13,6 +13,7 @@ import asyncssh
 from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
+from backends.model.failures import cite
 
 SYSTEM_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 USER_FILES = (Path("~/.ssh/known_hosts"), Path("~/.ssh/known_hosts2"))
@@ -57,7 +58,7 @@ class KnownHosts(Struct, frozen=True):
         if not (users or command or any(path.exists() for path in systems)):
             raise BadConfiguration(
                 "the configuration names no known hosts file (UserKnownHostsFile none)",
-                fix="vmferry checks every host key: name a file with --known-hosts",
+                fix="vmferry checks every host key, so name a file with --known-hosts",
             )
         return cls((*users, *systems), command, _files(revocations), bool(users))
 
@@ -139,7 +140,7 @@ class KnownHosts(Struct, frozen=True):
             ).stdout
         except (OSError, subprocess.SubprocessError) as error:
             raise BadConfiguration(
-                f"KnownHostsCommand failed: {error}", fix="see the SSH configuration"
+                f"KnownHostsCommand failed ({cite(str(error))})", fix="see the SSH configuration"
             ) from None
 
 
@@ -166,7 +167,7 @@ def _content(path: Path) -> bytes:
         return path.read_bytes()
     except OSError as error:
         raise BadConfiguration(
-            f"{path} cannot be read: {error.strerror}",
+            f"{path} cannot be read ({error.strerror})",
             fix="check its permissions, and the SSH configuration that names it",
         ) from None
 

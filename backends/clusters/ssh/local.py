@@ -17,6 +17,7 @@ from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.shell import open_local
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import Unreachable
+from backends.model.failures import cite
 
 _GRACE_S = 1.0
 
@@ -49,7 +50,7 @@ class LocalHost(Host):
             reader, writer = await asyncio.open_unix_connection(remote_socket)
         except OSError as error:
             raise Unreachable(
-                f"nothing answers on {remote_socket}: {error.strerror or error}",
+                f"nothing answers on {remote_socket} ({cite(error.strerror or str(error))})",
                 where=self.name,
                 fix="check that its service is running and that you may use it",
             ) from None

@@ -44,7 +44,7 @@ class Address(Struct, frozen=True):
     def __post_init__(self) -> None:
         if not _HOST.fullmatch(self.host):
             raise BadConfiguration(
-                f"{self.host!r} is not a host name", fix="write it as for ssh: [user@]host"
+                f"{self.host!r} is not a host name", fix="write it as [user@]host, as for ssh"
             )
 
     @classmethod

@@ -19,6 +19,7 @@ from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
 from backends.model.replace import replace
+from backends.model.text import with_reason
 
 if TYPE_CHECKING:
     from backends.clusters.ssh.remote import SshHost
@@ -186,8 +187,10 @@ async def _first_connected(hosts: Sequence[Host]) -> Host:
             attempt.cancel()
     if len(hosts) == 1:
         raise failures[hosts[0].name]
-    reasons = "; ".join(str(failures[host.name]) for host in hosts if host.name in failures)
-    raise Unreachable(f"none of the hosts can be reached: {reasons}")
+    errors = {host.name: failures[host.name] for host in hosts if host.name in failures}
+    reasons = "; ".join(f"for {name}, {error.what}" for name, error in errors.items())
+    fixes = "; ".join(f"for {name}, {error.fix}" for name, error in errors.items() if error.fix)
+    raise Unreachable(with_reason("none of the hosts can be reached", reasons), fix=fixes or None)
 
 
 class UnreachableHost(Host):

@@ -10,6 +10,7 @@ from asyncio.subprocess import Process
 from contextlib import suppress
 
 from backends.clusters.ssh.unnamed_file import unnamed_file
+from backends.model.failures import cite
 
 _ENDS_WITHIN_S = 1.0
 _KEPT_BYTES = 1000
@@ -56,9 +57,9 @@ class ProxyCommand:
             await asyncio.wait_for(self._process.wait(), _ENDS_WITHIN_S)
         size = os.fstat(self._said).st_size
         words = os.pread(self._said, _KEPT_BYTES, max(0, size - _KEPT_BYTES))
-        said = " ".join(words.decode(errors="replace").split())
+        said = cite(" ".join(words.decode(errors="replace").split()))
         status = self._process.returncode
-        return said if status is None else f"it exited with {status}: {said or 'no output'}"
+        return said if status is None else f"it exited with {status} and said {said or 'nothing'}"
 
     def forget(self) -> None:
         """Discard its error messages."""

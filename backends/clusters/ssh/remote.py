@@ -37,6 +37,7 @@ from backends.model.errors import (
     Unreachable,
     VmferryError,
 )
+from backends.model.failures import cite
 from backends.model.replace import replace
 
 SESSIONS = 8
@@ -166,7 +167,7 @@ class SshHost(Host):
         except (asyncssh.Error, OSError) as error:
             reason = error.reason if isinstance(error, asyncssh.Error) else str(error)
             raise Unreachable(
-                f"nothing answers on {remote_socket}: {reason or 'it took too long'}",
+                f"nothing answers on {remote_socket} ({cite(reason) or 'it took too long'})",
                 where=self.name,
                 fix="check that its service is running, that the login may use it, and"
                 " whether sshd allows it (AllowStreamLocalForwarding)",
@@ -195,7 +196,7 @@ class SshHost(Host):
             if connection.is_closed():
                 raise self._lost() from None
             raise Unreachable(
-                f"it does not open a session: {error}",
+                f"it does not open a session ({cite(str(error))})",
                 where=self.name,
                 fix="check MaxSessions in its sshd_config, and the log of sshd",
             ) from None
@@ -301,7 +302,7 @@ class SshHost(Host):
             if type(error) is not Unreachable:
                 raise
             raise Unreachable(
-                f"{direct.what}; through {entry.name}: {error.what}",
+                f"{direct.what}; through {entry.name}, {error.what}",
                 where=self.name,
                 fix=direct.fix,
             ) from None

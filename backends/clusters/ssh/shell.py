@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from backends.backend import Console
 from backends.model.errors import Unreachable
+from backends.model.failures import cite
 
 if TYPE_CHECKING:
     from asyncssh import SSHClientConnection, SSHClientProcess
@@ -56,7 +57,9 @@ async def open_remote(
             request_pty="force", term_type=TERM, term_size=size, encoding=None
         )
     except (Error, OSError) as error:
-        raise Unreachable(f"it opens no terminal: {error}", fix="check PermitTTY of sshd") from None
+        raise Unreachable(
+            f"it opens no terminal ({cite(str(error))})", fix="check PermitTTY of sshd"
+        ) from None
     with closing(process):
         yield _Shell(process.stdout.read, process.stdin.write, Error, OSError)
 

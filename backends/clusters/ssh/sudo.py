@@ -15,6 +15,7 @@ from backends.clusters.ssh.credentials import ATTEMPTS, REFUSED, Credentials
 from backends.clusters.ssh.process_io import as_line
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
+from backends.model.failures import cite
 from backends.model.prompts import Prompt
 
 _NO_SUDO = 3
@@ -120,7 +121,7 @@ def raise_if_refused(answer: CommandResult, query_status: int, where: str) -> Co
         raise NotPermitted("sudo is not installed there", where=where, fix="log in as root")
     if query_status == _REFUSED:
         raise NotPermitted(
-            f"sudo refuses: {as_line(answer.stderr)}",
+            f"sudo refuses ({cite(as_line(answer.stderr))})",
             where=where,
             fix="type its password on a terminal, allow it in sudoers with NOPASSWD, or log in"
             " without --sudo as a member of haclient and libvirt",

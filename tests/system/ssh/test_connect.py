@@ -18,6 +18,7 @@ from backends.model.errors import (
     TimedOut,
     Unreachable,
 )
+from backends.model.text import count_colons
 from support.ssh.fixtures import Connect, Serve
 from support.ssh.site import Site
 from support.ssh.sshd import Server
@@ -81,9 +82,11 @@ async def test_error_lists_the_reason_for_each_unreachable_host(
     with pytest.raises(Unreachable) as failure:
         await connect("alpha", "beta", NOWHERE).first_reachable()
     said = str(failure.value)
-    assert "alpha: its host key is not known" in said
-    assert "beta: port" in said
-    assert f"{NOWHERE}: the name" in said
+    assert "for alpha, its host key is not known" in said
+    assert "for beta, port" in said
+    assert f"for {NOWHERE}, the name" in said
+    assert "for beta, check that sshd is running there" in said
+    assert count_colons(said) == 1
 
 
 async def test_the_next_host_is_taken_when_the_first_fails(
@@ -187,7 +190,7 @@ async def test_a_node_whose_name_is_no_hosts_is_not_reachable(
 @pytest.mark.parametrize(
     ("command", "said"),
     [
-        ("no-such-program %h", r"it exited with 127: .*no-such-program"),
+        ("no-such-program %h", r"it exited with 127 and said .*no-such-program"),
         ("sh -c 'echo closed for today >&2'", "closed for today"),
     ],
 )

@@ -34,7 +34,7 @@ async def test_an_unknown_key_is_not_accepted(serve: Serve, connect: Connect, si
     with pytest.raises(HostKeyUnknown) as failure:
         await connect("alpha").first_reachable()
     said = str(failure.value)
-    assert said.startswith("alpha: its host key is not known: ssh-ed25519")
+    assert said.startswith("alpha: its host key is not known (ssh-ed25519")
     assert server.key.get_fingerprint() in said
     assert "`ssh alpha`" in said
     assert f"ssh-keyscan -t ed25519 -p {server.port} 127.0.0.1 >> {site.known_hosts}" in said
@@ -53,7 +53,7 @@ async def test_a_changed_key_is_not_accepted(serve: Serve, connect: Connect, sit
     assert f"{site.known_hosts}:2" in said
     assert server.logins == 0
 
-    advice = re.search(r"ssh-keygen -R .* -f [^,]+", said)[0]
+    advice = re.search(r"ssh-keygen -R .* -f [^`]+", said)[0]
     assert await (await asyncio.create_subprocess_shell(advice)).wait() == 0
     with pytest.raises(HostKeyUnknown):
         await connect("alpha").first_reachable()

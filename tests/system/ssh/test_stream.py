@@ -95,7 +95,7 @@ async def test_a_cancelled_reader_leaves_no_channel(host: Host, alpha: Server) -
 
 async def test_a_command_that_fails_is_not_taken_for_its_end(machine: Host) -> None:
     script = "echo one; echo 'no such thing' >&2; exit 4"
-    with pytest.raises(CommandFailed, match="exit code 4: no such thing"):
+    with pytest.raises(CommandFailed, match=r"exit code 4 \(no such thing\)"):
         async with machine.stream(["sh", "-c", script]) as lines:
             assert [line async for line in lines] == ["one"]
 
