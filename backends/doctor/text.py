@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
-from backends.model.commands import sets_migration_parameter
+from backends.model.effects import sets_migration_parameter
 from backends.model.findings import TROUBLE, Code, Finding, Fix, Report, State
 from backends.model.impact import Now
 from backends.model.text import with_label, with_reason

@@ -13,7 +13,7 @@ from itertools import chain
 from xml.etree import ElementTree
 
 from backends.model.cluster import Constraint, ConstraintKind
-from backends.model.meaning import PROBES, Meaning, Verb
+from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Command, Edit
 from backends.model.quoting import escaped
 from backends.model.replace import replace
@@ -49,10 +49,6 @@ _WHICH = frozenset({"id", "name", "interval"})
 def patch(text: str, purpose: str) -> Command:
     """Make several changes in one write, which is refused if the configuration has changed."""
     return Command((*PATCH, text), purpose, meaning=Meaning(Verb.PATCH))
-
-
-def is_patch(command: Command) -> bool:
-    return command.meaning.verb is Verb.PATCH
 
 
 def permanent(command: Command) -> Command:
@@ -104,10 +100,6 @@ def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
     """Return the edit that moves these VMs. `keep`: the constraints stay afterwards."""
     command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
     return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
-
-
-def moved_by(commands: Iterable[Command]) -> set[str]:
-    return {vm for each in commands if each.edit for vm in each.edit.moves}
 
 
 def clear_node_history(vm: str, node: str) -> Command:
@@ -233,13 +225,6 @@ def cleanup(resource: str, node: str) -> Command:
     )
 
 
-def probed_by(commands: Sequence[Command]) -> list[tuple[str, str | None]]:
-    """Return the resources whose history these commands delete, each with its node; `None` for
-    all."""
-    probes = (each.meaning for each in commands if each.meaning.verb in PROBES)
-    return [(resource, each.node) for each in probes for resource in each.resources]
-
-
 def set_meta(vm: str, name: str, value: str) -> Command:
     words = ("--meta", "--set-parameter", name, "--parameter-value", value)
     return Command(
@@ -258,12 +243,6 @@ def delete_meta(vm: str, name: str) -> Command:
     )
 
 
-def meta_changed_by(commands: Iterable[Command]) -> list[str]:
-    """Return the resources whose meta attributes these commands set or delete."""
-    changes = (each.meaning for each in commands if each.meaning.verb is Verb.SET_META)
-    return [resource for each in changes for resource in each.resources]
-
-
 def restore_meta(vm: str, name: str, before: str | None) -> Command:
     """Set a meta attribute back to `before`; `None` removes it."""
     return delete_meta(vm, name) if before is None else set_meta(vm, name, before)
@@ -273,11 +252,6 @@ def set_maintenance(vm: str) -> Command:
     """Put the VM into maintenance: Pacemaker no longer starts, stops or moves it."""
     command = set_meta(vm, MAINTENANCE, "true")
     return replace(command, purpose=f"put {vm} into maintenance mode")
-
-
-def begins_maintenance(command: Command) -> bool:
-    value = dict(command.meaning.settings).get(MAINTENANCE)
-    return command.meaning.verb is Verb.SET_META and value in ("true", HELD)
 
 
 def restore_maintenance(vm: str, before: str | None) -> Command:
@@ -575,11 +549,6 @@ def set_migration_parameter(
         f"set {name}={value} on migrate_to of {vm}",
         meaning=Meaning(Verb.SET_MIGRATION_PARAMETER, (vm,), settings=((name, value),)),
     )
-
-
-def sets_migration_parameter(command: Command) -> bool:
-    """Return whether `set_migration_parameter` has made the command."""
-    return command.meaning.verb is Verb.SET_MIGRATION_PARAMETER
 
 
 def _element_meaning(xml: str) -> Meaning:

@@ -12,7 +12,7 @@ from textual.widget import Widget
 from textual.widgets import Static
 
 from backends.model.cluster import CibVersion
-from backends.model.commands import is_patch
+from backends.model.effects import is_patch
 from backends.model.overview import Row
 from backends.model.plan import Command, VerdictKind
 from widgets.base.content import heading as heading_lines

@@ -12,7 +12,7 @@ from lxml import etree
 
 from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
-from backends.model.commands import probed_by
+from backends.model.effects import probed_by
 from backends.model.errors import BadAnswer
 from backends.model.plan import Action, ActionKind, Command, Transition, drop_pending
 from backends.model.shell import TEMPORARY_DIRECTORY

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from backends.aio.threads import run_in_thread
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
-from backends.model.commands import is_patch
+from backends.model.effects import is_patch
 from backends.model.errors import CommandFailed, NotPermitted, Outdated
 from backends.model.plan import Command
 from backends.pacemaker import acls

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from backends.clusters.simulated import commands, operations, resources, scheduler
 from backends.clusters.simulated.state import Guest, Stage, State
-from backends.model.commands import probed_by
+from backends.model.effects import probed_by
 from backends.model.plan import Action, Command, Transition, drop_pending
 from backends.model.replace import replace
 

@@ -13,7 +13,7 @@ from backends.journal.format import End
 from backends.journal.intents import BatchIntent, ChangeIntent
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, Failure, Fencing
-from backends.model.commands import meta_changed_by
+from backends.model.effects import meta_changed_by
 from backends.model.errors import (
     CommandFailed,
     NotPermitted,

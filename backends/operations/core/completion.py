@@ -27,7 +27,8 @@ from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.commands import clear_node_history, moved_by, moves, standby
+from backends.model.commands import clear_node_history, moves, standby
+from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report
 from backends.model.plan import ActionKind, Command, Verdict, VerdictKind

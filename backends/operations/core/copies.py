@@ -8,6 +8,7 @@ from backends.analysis.health.sightings import advise_on_sighting, contradicts, 
 from backends.backend import Backend
 from backends.model import commands as build
 from backends.model.cluster import LOST, VM, Cluster, HypervisorState, Node, NodeKind
+from backends.model.effects import probed_by
 from backends.model.errors import Refused
 from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Action, Command, Unchecked
@@ -32,7 +33,7 @@ async def rule_out_copies(
         if build.confirm_fencing(node.name).meaning in meanings
         if (doubt := await _require_powered_off(backend, node.name)) is not None
     ]
-    probed = {resource for resource, _ in build.probed_by(commands)}
+    probed = {resource for resource, _ in probed_by(commands)}
     released = set(_find_released(backend.cluster, commands)) - probed
     started = {a.resource for a in actions if a.revives and backend.cluster.vm(a.resource)} - probed
     if not released and not started:

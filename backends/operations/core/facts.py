@@ -22,7 +22,7 @@ from backends.doctor.advice import (
     why_data_is_lost,
 )
 from backends.model.cluster import LOST, Cluster
-from backends.model.commands import probed_by
+from backends.model.effects import probed_by
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import Start

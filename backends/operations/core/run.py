@@ -26,6 +26,7 @@ from backends.journal.store import Intent, Journal
 from backends.model import commands as build
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
+from backends.model.effects import begins_maintenance, meta_changed_by
 from backends.model.errors import (
     Outdated,
     Refused,
@@ -415,7 +416,7 @@ def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
 
 
 def _list_held(commands: Iterable[Command]) -> set[str]:
-    return {*build.meta_changed_by(filter(build.begins_maintenance, commands))}
+    return {*meta_changed_by(filter(begins_maintenance, commands))}
 
 
 def _is_among(vms: Collection[str], vm: str, _target: str | None) -> bool:

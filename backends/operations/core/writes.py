@@ -12,6 +12,7 @@ from itertools import groupby, starmap
 
 from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.effects import probed_by
 from backends.model.meaning import CONFIGURATION_CHANGES, OPERATION_CHANGES, Verb
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
@@ -81,7 +82,7 @@ def list_writes(
         elif first.edit is not None:
             exact += write(step)
         else:
-            if first.node is None and not commands.probed_by(step):
+            if first.node is None and not probed_by(step):
                 placed -= {*first.meaning.resources}
                 exact += write(guard([vm for vm in by_itself if vm not in placed]), then=step)
                 by_itself = [vm for vm in by_itself if vm in placed]

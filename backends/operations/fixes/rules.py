@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.stops import stopped_guests
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.commands import sets_migration_parameter
+from backends.model.effects import sets_migration_parameter
 from backends.model.findings import Report
 from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Action, Command

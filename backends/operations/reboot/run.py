@@ -23,7 +23,7 @@ from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
 from backends.model import commands
 from backends.model.change import Change, ChangeKind
-from backends.model.commands import moved_by
+from backends.model.effects import moved_by
 from backends.model.errors import (
     Refused,
     TimedOut,

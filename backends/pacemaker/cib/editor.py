@@ -13,6 +13,7 @@ from copy import deepcopy
 from lxml import etree
 
 from backends.model import commands
+from backends.model.effects import meta_changed_by, moved_by
 from backends.model.errors import BadAnswer
 from backends.model.meaning import ELEMENT_CHANGES, OPERATION_CHANGES, Meaning, Verb
 from backends.model.plan import Command
@@ -67,12 +68,12 @@ class Editor:
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
-            moved = commands.moved_by(edits)
+            moved = moved_by(edits)
             lowered = [*map(self._lower_stickiness, find_stuck(self._root, moved - {*unrecorded}))]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
         purposes = [*(edit.purpose for edit in edits), *lowered]
-        for name in commands.meta_changed_by(followed_by):
+        for name in meta_changed_by(followed_by):
             if name in self._resources and self._tidy(name):
                 purposes.append(f"move the meta attributes of {name} out of vmferry's record")
         for record in taken_back:

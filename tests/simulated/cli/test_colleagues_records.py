@@ -7,6 +7,7 @@ import json
 import pytest
 
 from backends.model import commands
+from backends.model.effects import probed_by
 from support.cli.scene import calm, end_of
 from support.operations.scene import HookedWriter
 from support.workflow_helpers import written
@@ -56,7 +57,7 @@ def test_colleagues_maintenance_outlasts_a_refresh(vmferry):
     backend = calm()
 
     async def maintain(command):
-        if commands.probed_by([command]):
+        if probed_by([command]):
             backend.world.execute(commands.set_maintenance("web1").argv)
 
     backend.writer = HookedWriter(backend.writer, maintain)

@@ -11,6 +11,7 @@ from backends.analysis.stops import stopped_guests
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import UnmanagedDomain
+from backends.model.effects import probed_by
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -247,5 +248,5 @@ async def test_a_cleanup_leaves_no_half_of_an_earlier_migration(tools: Tools) ->
     rule = prefers("db", "bravo")
     data = cib(vm("db", LIVE), constraints=rule, status=status, nodes=NODES, schema=tools.schema)
     predicted = await predict(tools, data, ChangeKind.CLEANUP, "db")
-    assert commands.probed_by(predicted.change.commands) == [("db", "alpha"), ("db", "bravo")]
+    assert probed_by(predicted.change.commands) == [("db", "alpha"), ("db", "bravo")]
     assert predicted.actions == ()

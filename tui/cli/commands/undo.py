@@ -8,7 +8,7 @@ import click
 
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model.commands import meta_changed_by
+from backends.model.effects import meta_changed_by
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.text import all_of, moment_text
 from backends.operations.core.spec import PastAction

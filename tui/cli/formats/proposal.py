@@ -11,7 +11,7 @@ from backends.analysis.overview import (
     group_rows,
     tabulate_memory,
 )
-from backends.model.commands import is_patch
+from backends.model.effects import is_patch
 from backends.model.overview import Overview
 from backends.model.plan import Command, VerdictKind
 from backends.model.text import some_of
