@@ -39,6 +39,8 @@ class CheckContext:
     targets_asked: Mapping[str, str] = field(default_factory=dict)
     """The target of each VM, if only these migrations are examined. Empty: all possible
     migrations."""
+    in_turns: bool = False
+    """Whether the VMs of one node are back before those of the next one go to these targets."""
     sampled: Cluster | None = None
     """The cluster state at the end of the examination, when libvirt has answered too."""
     new_vm: str | None = None

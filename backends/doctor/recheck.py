@@ -33,10 +33,15 @@ _REPLACED = set[str]().union(*(check.before_move.replaces for check in CHECKS if
 
 
 async def check_migrations(
-    backend: Backend, targets: Mapping[str, str], last: Report | None = None, patience: int = 1
+    backend: Backend,
+    targets: Mapping[str, str],
+    last: Report | None = None,
+    patience: int = 1,
+    *,
+    in_turns: bool = False,
 ) -> Report:
     """The current findings about these moves. `targets`: node by VM. `patience` stretches the time
-    limits.
+    limits. `in_turns`: only VMs of the same node need room at the same time.
 
     With the `last` examination, the result is that report, with the findings of the repeated checks
     replaced. Raises what `Backend.configuration` raises.
@@ -52,6 +57,7 @@ async def check_migrations(
         replace(cluster, nodes=tuple(n for n in cluster.nodes if n.name in ends), vms=vms),
         resources,
         targets_asked={vm.id: targets[vm.id] for vm in vms},
+        in_turns=in_turns,
         sampled=cluster,
     )
     common = Check(Topic.NODE, "answers", lambda _: (), _common_probes)

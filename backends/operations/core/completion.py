@@ -135,7 +135,12 @@ async def _read_facts(draft: AnyProposal) -> Judgement:
         context = await with_report(context)
     report = context.report or Report(())
     return await judge_actions(
-        context.backend, draft.commands, draft.actions, report, is_fresh=context.is_fresh
+        context.backend,
+        draft.commands,
+        draft.actions,
+        report,
+        is_fresh=context.is_fresh,
+        in_turns=draft.in_turns,
     )
 
 

@@ -55,9 +55,11 @@ async def judge_actions(
     report: Report,
     *,
     is_fresh: bool = False,
+    in_turns: bool = False,
 ) -> Judgement:
     """Check the actions against storage and libvirt. `report`: the doctor's last report.
-    `is_fresh`: whether that report was made for this plan."""
+    `is_fresh`: whether that report was made for this plan. `in_turns`: whether one node is
+    emptied after the other."""
     judgement = Judgement(tuple(commands), tuple(actions), report)
     moves = find_moves(backend.cluster, actions)
     probed = {resource for resource, _ in probed_by(commands)}
@@ -70,7 +72,7 @@ async def judge_actions(
         return replace(judgement, refusal=fenced)
     doubts += await _check_starts(backend, actions)
     if moves:
-        report = await _update_report(backend, moves, report, is_fresh=is_fresh)
+        report = await _update_report(backend, moves, report, is_fresh=is_fresh, in_turns=in_turns)
     losses = filter(None, (why_data_is_lost(report, move) for move in moves))
     return replace(
         judgement,
@@ -161,7 +163,12 @@ async def _check_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Un
 
 
 async def _update_report(
-    backend: Backend, moves: Sequence[Action], report: Report, *, is_fresh: bool = False
+    backend: Backend,
+    moves: Sequence[Action],
+    report: Report,
+    *,
+    is_fresh: bool = False,
+    in_turns: bool = False,
 ) -> Report:
     """Repeat the checks whose results change quickly. Retry once if a storage check has no
     answer."""
@@ -172,10 +179,10 @@ async def _update_report(
     standby = any(node.standby and node.name in targets.values() for node in backend.cluster.nodes)
     try:
         if standby or not is_fresh:
-            report = await check_migrations(backend, targets, report)
+            report = await check_migrations(backend, targets, report, in_turns=in_turns)
         if any(each.needs_consent for each in list_unchecked(report, moves)):
             await backend.wait_for_libvirt(find_acting_nodes(backend.cluster, moves))
-            report = await check_migrations(backend, targets, report, patience=2)
+            report = await check_migrations(backend, targets, report, patience=2, in_turns=in_turns)
     except VmferryError as error:
         failure = Finding.of_silence(error.what, vms=tuple(targets))
         return replace(report, findings=(failure, *report.findings))

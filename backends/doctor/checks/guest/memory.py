@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
@@ -89,11 +89,19 @@ def judge_room(context: CheckContext) -> Iterator[Finding]:
         if node not in free and _may_host(context, node):
             output = context.output(node, MEMORY.name)
             yield unanswered(Topic.MEMORY, "room", node, "its free memory", output, RUN_UNKNOWN)
+    turns = defaultdict[str | None, list[VM]](list)
+    for vm, _ in context.vms:
+        if vm.node is not None:
+            turns[vm.node if context.in_turns else None].append(vm)
+    for vms in turns.values():
+        yield from _judge_together(context, vms)
+
+
+def _judge_together(context: CheckContext, vms: Sequence[VM]) -> Iterator[Finding]:
+    free = _free(context)
     taken: Counter[str | None] = Counter()
     placed: dict[str, str] = {}
-    for vm, _ in context.vms:
-        if vm.node is None:
-            continue
+    for vm in vms:
         left = {n: free[n].available_bytes - taken[n] for n in context.targets(vm.id) if n in free}
         size, target = _ordinary_bytes(context, vm), context.targets_asked.get(vm.id)
         if vm.id in (budget := page_budget(context)).needs and left:
