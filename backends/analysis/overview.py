@@ -22,7 +22,8 @@ _HEADINGS = {
     Fate.STARTS: ("✔", "starts", "start"),
 }
 _NAME_WIDTH = 20
-_GRID_WIDTH = 64
+_GRID_WIDTH = 70
+"""With its label."""
 
 
 class Group(Struct, frozen=True):
@@ -87,6 +88,11 @@ def describe_shortages(memory: Iterable[Memory], verb: str = "OVERFILLS") -> str
     return f"{verb} {some_of(short)}" if short else ""
 
 
+def name_memory(memory: Sequence[Memory]) -> str:
+    """Return the label of the table: a plan of several turns has peaks, not an afterwards."""
+    return "Peak memory" if any(each.while_empty for each in memory) else "Memory"
+
+
 def tabulate_memory(memory: Sequence[Memory]) -> Iterator[list[tuple[str, Memory]]]:
     """Yield lines of equally wide cells, such as `alpha 68→96%`."""
     for huge_pages in (False, True):
@@ -94,7 +100,7 @@ def tabulate_memory(memory: Sequence[Memory]) -> Iterator[list[tuple[str, Memory
         texts = [f"{_name(each)} {_describe_use(each)}" for each in pools]
         width = max(map(len, texts), default=0) + 2
         cells = [(text.ljust(width), each) for text, each in zip(texts, pools, strict=True)]
-        columns = max(1, _GRID_WIDTH // width)
+        columns = max(1, (_GRID_WIDTH - len(name_memory(memory))) // width)
         yield from (cells[start : start + columns] for start in range(0, len(cells), columns))
 
 

@@ -64,6 +64,8 @@ class Memory(Struct, frozen=True):
     added: int | None
     """What arrives, less what leaves."""
     huge_pages: bool = False
+    while_empty: str | None = None
+    """In a plan of several turns, the node during whose turn this one is fullest."""
 
     @property
     def free_after(self) -> int | None:

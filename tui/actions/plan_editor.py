@@ -42,13 +42,14 @@ class PlanEditor:
         self._runner = runner
         self._on_fixed = on_fixed
         self._edits = NO_EDITS
-        self._has_fixed = False
+        self.fixes = 0
+        """How many fixes were started. Each outdates what the doctor has found."""
 
     @property
     def context(self) -> Context:
         """Return the context to plan with. A fix outdates the session's findings."""
         context = replace(self._runner.context, edits=self._edits)
-        return replace(context, report=None, audit=None) if self._has_fixed else context
+        return replace(context, report=None, audit=None) if self.fixes else context
 
     def dialog(
         self,
@@ -60,12 +61,17 @@ class PlanEditor:
         dialog = proposal_dialog(proposal, start, switches)
         return replace(dialog, row_actions=partial(self._list_actions, proposal))
 
+    def include(self, vms: Iterable[str]) -> None:
+        """Include these VMs again, if they were left out."""
+        self._edits = replace(self._edits, left_out=self._edits.left_out.difference(vms))
+
     def _list_actions(self, proposal: AnyProposal, vms: Sequence[str]) -> Iterator[RowAction]:
         """Yield what can be done while these VMs are selected."""
         if Editable.LEAVE_OUT in proposal.editable:
             is_out = bool(vms) and self._edits.left_out.issuperset(vms)
             toggle = partial(self._leave_out, vms, not is_out)
-            yield RowAction("x", "Include" if is_out else "Leave out", toggle if vms else None)
+            label = "Leave out its node" if proposal.in_turns else "Leave out"
+            yield RowAction("x", "Include" if is_out else label, toggle if vms else None)
         if Editable.TARGET in proposal.editable:
             ask = partial(self._ask_target, proposal, vms[0]) if len(vms) == 1 else None
             yield RowAction("t", "Target", ask)
@@ -118,7 +124,7 @@ class PlanEditor:
             if errors:
                 raise errors[0]
 
-        self._has_fixed = True
+        self.fixes += 1
         self._runner.carry_out(running_action(fix), workflow, self._on_fixed)
         return wait
 

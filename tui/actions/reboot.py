@@ -16,6 +16,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import protections
+from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.outdated import outdated
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
@@ -27,10 +28,12 @@ from backends.operations.reboot.proposal import (
 from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rules import Turn, members
 from tui.action import ActionSpec, Scope
+from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Choices,
     Confirmation,
     Switch,
+    Then,
     plain,
     refused,
 )
@@ -58,8 +61,11 @@ class _Draft:
     nodes: Choices
     is_protected: bool
     """Whether `on-fail=block` is set without being chosen."""
+    editor: PlanEditor
     options: Choices = field(default_factory=Choices)
     examination: Examination | None = None
+    fixes: int = 0
+    """How many of the editor's fixes the examination has seen."""
     needing: Mapping[str, str] = field(default_factory=dict)
     """The nodes that need a reboot, and why."""
 
@@ -75,11 +81,12 @@ class _Draft:
             why = self.needing.get(node)
             switch = self.nodes.switch(node, key, f"{node} ({why})" if why else node)
             if node in chosen and node not in planned:  # unchosen, it would hide what it needs
-                switch = replace(switch, turn=lambda: None)
+                vms = [vm.id for vm in on_node(cluster, node)]
+                switch = replace(switch, turn=partial(self.editor.include, vms))
             yield replace(switch, on=node in planned)
         if 0 < len(self.needing) < len(nodes):
             yield self.options.switch("outdated", "n", "only outdated nodes")
-        yield self.options.switch("pause", "t", "pause each time a node is back")
+        yield self.options.switch("pause", "e", "pause each time a node is back")
         if not self.is_protected and protections(cluster.vms):
             yield self.options.switch("protect", "b", "on-fail=block during each migration")
 
@@ -97,7 +104,14 @@ async def _needing_reboot(backend: Backend) -> Mapping[str, str]:
 
 
 class RollingRebootAction:
-    def __init__(self, runner: ActionRunner, queue: QueueService, reboot: RebootService) -> None:
+    def __init__(
+        self,
+        runner: ActionRunner,
+        queue: QueueService,
+        reboot: RebootService,
+        on_fixed: Then = lambda: None,
+    ) -> None:
+        self._on_fixed = on_fixed
         self._runner = runner
         self._reboot = reboot
         self._queue = queue
@@ -124,6 +138,7 @@ class RollingRebootAction:
                     new_mark(),
                     Choices(*nodes or members(runner.backend.cluster)),
                     runner.policy.protect,
+                    PlanEditor(runner, self._on_fixed),
                 ),
             )
             runner.propose("Reboot the nodes one after the other", make)
@@ -131,10 +146,12 @@ class RollingRebootAction:
     async def _make(self, draft: _Draft, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         backend = self._runner.backend
-        if draft.examination is None:  # it takes seconds
+        if draft.examination is None or draft.fixes != draft.editor.fixes:  # it takes seconds
             draft.examination, draft.needing = await asyncio.gather(
                 find_problems(backend), _needing_reboot(backend)
             )
+            draft.fixes = draft.editor.fixes
+        context = replace(draft.editor.context, report=draft.examination.report)
         if not (nodes := draft.chosen_nodes(backend.cluster)):
             switches = tuple(draft.switches(backend.cluster, ()))
             return Confirmation((plain("Choose at least one node."),), switches=switches)
@@ -147,6 +164,7 @@ class RollingRebootAction:
             policy=self._runner.policy,
             mark=draft.mark,
             found=draft.examination,
+            edits=context.edits,
         )
         plan = await make()
         undecided = [vm for vms in plan.undecided.values() for vm in vms]
@@ -154,10 +172,9 @@ class RollingRebootAction:
             plan = await make(shut_down=undecided)
         elif undecided and "restart" in draft.options:
             plan = await make(restarted=undecided)
-        context = replace(self._runner.context, report=draft.examination.report)
         proposal = await propose_reboot(context, plan, self._queue.watch)
         switches = tuple(draft.switches(backend.cluster, plan.turns, undecided))
-        return proposal_dialog(proposal, self._reboot.start, switches)
+        return draft.editor.dialog(proposal, self._reboot.start, switches)
 
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)

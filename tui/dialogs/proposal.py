@@ -8,7 +8,12 @@ from functools import partial
 from textual.content import Content
 
 from backends.analysis.moves.balance import FULL
-from backends.analysis.overview import describe_row, describe_shortages, tabulate_memory
+from backends.analysis.overview import (
+    describe_row,
+    describe_shortages,
+    name_memory,
+    tabulate_memory,
+)
 from backends.model.overview import Memory, Overview
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
@@ -152,7 +157,7 @@ def _nodes(overview: Overview) -> Iterator[Line]:
         for cells in tabulate_memory(overview.memory)
     )
     if overview.memory:
-        yield Figure(Content("\n").join(lines), styled("Memory", Tone.MUTED))
+        yield Figure(Content("\n").join(lines), styled(name_memory(overview.memory), Tone.MUTED))
     width = max((len(each.node) for each in overview.nodes), default=0)
     for each in overview.nodes:
         level = Level.CAUTION if each.is_warning else Level.PLAIN

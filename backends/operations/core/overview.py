@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import product
 
 from backends.analysis.moves.estimate import estimate_text
 from backends.analysis.moves.verdict import free_memory_bytes
@@ -29,14 +30,15 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     is_wanted = proposal.editable or proposal.rows or proposal.node_rows
     if not is_wanted and (len(rows) < 2 or proposal.verdicts):
         return proposal
-    memory, rows = (
-        ((), rows)
-        if proposal.in_turns
-        else fit_rows(cluster, rows, proposal.sized, proposal.newcomers)
-    )
+    if proposal.in_turns:
+        memory = tuple(_find_peaks(cluster, proposal))
+        rows = _mark_misfits(cluster, rows, memory, ())
+    else:
+        memory, rows = fit_rows(cluster, rows, proposal.sized, proposal.newcomers)
     # Nothing may hold up a rescue, or the recovery after a fencing.
     asks = not (proposal.is_urgent or proposal.hazard)
     targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
+    targets |= {each.node for each in memory if each.while_empty}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)
     listed, folded = {row.vm for row in rows}, [*map(estimate_text, busy.values())]
     return replace(
@@ -58,14 +60,27 @@ def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
     cluster, edits = proposal.context.backend.cluster, proposal.context.edits
     names = {*edits.left_out, *edits.targets, *(row.vm for row in proposal.rows)}
     names |= {vm for verdict in proposal.verdicts for vm in verdict.vms}
+    staying = {row.vm: row for row in proposal.rows if row.fate in (Fate.STAYS, Fate.NO_ROOM)}
     rows = tuple(
-        Row(vm.id, Fate.LEFT_OUT if vm.id in edits.left_out else Fate.STAYS, vm.node)
+        Row(vm.id, Fate.LEFT_OUT, vm.node)
+        if vm.id in edits.left_out
+        else staying.get(vm.id, Row(vm.id, Fate.STAYS, vm.node))
         for vm in cluster.vms
         if vm.id in names and proposal.editable
     )
     if not rows and not proposal.node_rows:
         return proposal
-    return replace(proposal, overview=Overview(rows, proposal.node_rows))
+    fixable = _find_fixable(proposal)
+    return replace(
+        proposal,
+        overview=Overview(rows, proposal.node_rows),
+        fixable=tuple(row.vm for row in rows if row.is_fixable and row.vm in fixable),
+    )
+
+
+def _find_fixable(proposal: AnyProposal) -> set[str | None]:
+    findings = proposal.context.report.findings if proposal.context.report else ()
+    return {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
 
 
 def _name_bystanders(proposal: AnyProposal) -> Iterator[Remark]:
@@ -91,8 +106,7 @@ def _list_rows(
     for action in proposal.actions:
         actions[action.resource].append(action)
     given, left_out = {row.vm: row for row in proposal.rows}, proposal.context.edits.left_out
-    findings = proposal.context.report.findings if proposal.context.report else ()
-    fixable = {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
+    fixable = _find_fixable(proposal)
     rows = []
     for name in dict.fromkeys((*actions, *proposal.stopped, *given, *sorted(left_out))):
         row, vm = given.get(name), cluster.vm(name)
@@ -178,6 +192,19 @@ def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
                 yield known if None not in sizes or known.shortage else replace(known, added=None)
 
 
+def _find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
+    """Yield the memory of each node that takes guests in, during the turn that fills it most."""
+    pools = defaultdict[tuple[str, bool], list[Memory]](list)
+    for node, actions in proposal.turns:
+        moves = [Row(a.resource, Fate.LIVE, a.source, a.target) for a in actions]
+        for each in _sum_memory(cluster, moves):
+            if each.node != node and (each.added is None or each.added > 0):
+                pools[each.node, each.huge_pages].append(replace(each, while_empty=node))
+    for key in product((node.name for node in cluster.nodes), (False, True)):
+        if turns := pools[key]:
+            yield max(turns, key=lambda each: (each.shortage, each.added is None, each.added))
+
+
 def _mark_misfits(
     cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory], newcomers: Collection[str]
 ) -> tuple[Row, ...]:
@@ -187,7 +214,7 @@ def _mark_misfits(
         sizes = {
             row.vm: vm.memory_bytes or 0
             for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
-            if row.target == pool.node
+            if row.target == pool.node and pool.while_empty in (None, row.source)
             if row.fate in (*_MIGRATING, Fate.NO_ROOM)
             or (row.fate is Fate.STARTS and row.vm in newcomers)
             if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is pool.huge_pages

@@ -112,6 +112,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     facts: Judgement = _NO_FACTS
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
+    turns: tuple[tuple[str, tuple[Action, ...]], ...] = ()
+    """The nodes that it empties one after the other, each with its part of `actions`."""
     at_once: int | None = None
     """How many VMs may leave a node at the same time, if not as many as usual."""
     audited: PlannedMoves | None = None

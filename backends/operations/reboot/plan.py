@@ -13,21 +13,24 @@ from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import BadConfiguration, Refused, Unknown
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.overview import NO_EDITS, PlanEdits, Row
 from backends.model.plan import ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.safeguards import can_protect
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationPlan, describe_strays
+from backends.operations.evacuation.rules import EvacuationPlan, describe_strays, on_node
 from backends.operations.reboot.own_node import (
     find_own_node,
     reboot_warnings,
 )
 from backends.operations.reboot.readiness import Examination, find_problems, list_lost_redundancy
 from backends.operations.reboot.rejoin import has_libvirt
+from backends.operations.reboot.rows import list_staying
 from backends.operations.reboot.rules import (
     WAY,
     RollingRebootPlan,
@@ -57,6 +60,7 @@ async def plan_rolling_reboot(
     policy: MigrationPolicy = DEFAULT_POLICY,
     mark: str | None = None,
     found: Examination | None = None,
+    edits: PlanEdits = NO_EDITS,
 ) -> RollingRebootPlan:
     """The plan for these nodes; without any, for all.
 
@@ -65,6 +69,7 @@ async def plan_rolling_reboot(
     `protect`: each migration gets `on-fail=block`, so that no failure restarts its guest.
     The default `policy` does the same, where all VMs allow it.
     `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
+    `edits`: a VM that is left out keeps its node from being rebooted.
     Raises `BadConfiguration`, `Unknown`, and `Refused` if no node may leave service now.
     """
     if (reason := why_needs_shell(command)) is not None:
@@ -83,6 +88,7 @@ async def plan_rolling_reboot(
     turns: list[Turn] = []
     left_out: dict[str, str] = {}
     undecided: dict[str, tuple[str, ...]] = {}
+    staying: list[Row] = []
     before = () if command else (Pause.BEFORE,)
     reboot = RollingReboot(
         nodes=order,
@@ -103,17 +109,25 @@ async def plan_rolling_reboot(
         if objections := found.shutdowns.get(name, Shutdown()).objections:
             left_out[name] = "; ".join(objections)
             continue
+        here = [vm.id for vm in on_node(cluster, name)]
+        if kept := [vm for vm in here if vm in edits.left_out]:
+            left_out[name] = f"you left out {some_of(kept)}"
+            continue
+        own_edits = PlanEdits(targets={vm: edits.targets[vm] for vm in here if vm in edits.targets})
         try:
-            whole = await plan_evacuation(backend, name, found.report, protect=protect)
+            whole = await plan_evacuation(
+                backend, name, found.report, protect=protect, edits=own_edits
+            )
         except Refused as error:
             left_out[name] = error.what
             continue
         stopped = whole.interrupted(WAY)
         if open_ := tuple(vm for vm in stopped if vm not in (*restarted, *shut_down)):
             undecided[name] = open_
-        ended = [vm for vm in stopped if vm in shut_down]
-        if (why := why_left_out(without(whole, ended), restarted)) is not None:
+        rest = without(whole, [vm for vm in stopped if vm in shut_down])
+        if (why := why_left_out(rest, restarted)) is not None:
             left_out[name] = why
+            staying += list_staying(rest, restarted, own_edits.targets)
             continue
         turns.append(make_turn(cluster, whole, reboot, [turn.node for turn in turns]))
     reboot = replace(
@@ -135,6 +149,7 @@ async def plan_rolling_reboot(
         (*found.problems, *(Problem(text, text) for text in warnings)),
         marks,
         own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
+        staying=tuple(staying),
     )
 
 

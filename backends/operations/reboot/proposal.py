@@ -11,7 +11,7 @@ from backends.journal.intents import RebootIntent
 from backends.journal.store import JournalEntry
 from backends.model.change import Change
 from backends.model.errors import Refused
-from backends.model.overview import Fate, Row
+from backends.model.overview import Editable, Fate, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause, Problem
 from backends.model.replace import replace
@@ -68,13 +68,21 @@ async def propose_reboot(
     summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
     draft = replace(
         draft,
-        effects=(summary, *draft.effects),
+        effects=(summary, *_list_ignored_targets(context, plan), *draft.effects),
+        editable=Editable.ALL,
         warnings=(*draft.warnings, *_summarize(plan.problems)),
         risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
         refusal=None if plan.turns else "no node can be rebooted",
         hazard=f"{verb} {nodes}",
     )
     return await complete(draft)
+
+
+def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
+    cold = {*plan.stopped, *(vm for vms in plan.undecided.values() for vm in vms)}
+    if vms := [vm for vm in context.edits.targets if vm in cold]:
+        text = f"no target can be chosen for {some_of(vms)}, which cannot migrate live"
+        yield Remark(text, Level.HARM)
 
 
 def _find_folded(problems: Sequence[Problem]) -> list[Problem]:
@@ -199,6 +207,9 @@ def _draft(
     run: Callable[[RebootProposal, Run], Awaitable[None]],
 ) -> RebootProposal:
     evacuations = [turn.evacuation for turn in plan.turns]
+    turns = tuple((turn.node, tuple(_list_actions(turn))) for turn in plan.turns)
+    moving = {action.resource for _, actions in turns for action in actions}
+    staying = (row for row in plan.staying if row.vm not in moving)
     policy = replace(context.policy, protect=context.policy.protect or plan.reboot.protect)
     return Proposal(
         context=replace(context, policy=policy),
@@ -209,11 +220,12 @@ def _draft(
         label="Reboot the nodes",
         doing=_DOING,
         in_turns=True,
+        turns=turns,
         commands=plan.commands,
         main_commands=tuple(command for command in plan.commands if command.node),
-        actions=tuple(action for turn in plan.turns for action in _list_actions(turn)),
+        actions=tuple(action for _, actions in turns for action in actions),
         effects=tuple(_effects(plan)),
-        rows=tuple(list_downtimes(plan)),
+        rows=(*staying, *list_downtimes(plan)),
         node_rows=tuple(list_node_rows(plan)),
         warnings=(
             *plan.own_node_warnings,
@@ -242,8 +254,6 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
         yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")
-    if not plan.turns:  # a refusal has no overview
-        yield from (Remark(f"{row.node} {row.text}", Level.CAUTION) for row in list_node_rows(plan))
     yield from (Remark(text) for pause, text in _PAUSES.items() if pause in plan.reboot.pauses)
     if plan.reboot.protect:
         yield Remark("If a migration fails, the VM keeps running.")

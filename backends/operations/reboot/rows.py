@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from backends.model.cluster import Cluster
 from backends.model.overview import Fate, NodeRow, Row
+from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.evacuation.rules import Outcome
+from backends.operations.evacuation.rules import EvacuationPlan, Outcome
 from backends.operations.reboot.rules import WAY, RollingRebootPlan, Turn
 
 _TWICE = "and again when it returns"
@@ -39,6 +40,22 @@ def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
                 target = each.goes_to(WAY)
                 restart = Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
                 yield restart if target else _shut_down(each.vm, turn.node)
+
+
+def list_staying(
+    plan: EvacuationPlan, restarted: Collection[str], chosen: Mapping[str, str]
+) -> Iterator[Row]:
+    """Yield the VMs that keep this node from being emptied. One with a `chosen` target has a row
+    too, so that the choice can be changed."""
+    for each in plan.vms:
+        fate, source = each.fate(WAY), None if each.is_elsewhere else plan.node
+        row = Row(each.vm, Fate.STAYS, source, is_fixable=fate is Outcome.REBOOT)
+        if fate is Outcome.STAY or (fate is not Outcome.LIVE and each.vm not in restarted):
+            yield replace(row, why=each.why or "")
+        elif each.overfills:
+            yield replace(row, fate=Fate.NO_ROOM, why=f"no room on {each.goes_to(WAY)}")
+        elif each.vm in chosen:
+            yield replace(row, why=f"you chose {chosen[each.vm]} for it")
 
 
 def list_later_downtimes(

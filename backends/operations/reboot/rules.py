@@ -19,6 +19,7 @@ from backends.model import commands as build_commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
 from backends.model.cluster import VM, Cluster, NodeKind, NodeState
+from backends.model.overview import Row
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
@@ -60,6 +61,8 @@ class RollingRebootPlan(Struct, frozen=True):
     """Sent after the last turn: they take back what an earlier version has set."""
     own_node_warnings: tuple[str, ...] = ()
     """Say that one of the coming reboots ends vmferry itself, or may."""
+    staying: tuple[Row, ...] = ()
+    """The VMs that keep a node from being emptied, and those of that node with a chosen target."""
 
     @property
     def stopped(self) -> tuple[str, ...]:

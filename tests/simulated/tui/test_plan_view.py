@@ -109,3 +109,20 @@ async def test_keys_leave_a_vm_out_of_an_evacuation_and_include_it_again(backend
         await operator.press("x")
         await until_planned(operator, "REBOOT")
         assert not writes(operator)
+
+
+async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, journal):
+    async with at_the_app(backend, journal, SMALL) as operator:
+        node = vm_of(operator, "legacy-erp").node
+        operator.main.action_start("rolling_reboot")
+        await until_planned(operator, "^f Fix legacy-erp")
+        await click(operator, f"legacy-erp  on {node}")
+        await operator.press("ctrl+x")
+        await until_planned(operator, "1 VM is left out")
+        await click(operator, f"[ ] 1  {node}")
+        await until_planned(operator, "^f Fix legacy-erp")
+        await operator.press("ctrl+f")
+        await operator.until_sees("allow-migrate=true")
+        await confirm(operator)
+        await until_planned(operator, f"[x] 1  {node}")
+        assert operator.sees("Peak memory") and not operator.sees("Fix legacy-erp")

@@ -45,7 +45,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
-    assert keys == [*"rw123t"], "no node needs a reboot"
+    assert keys == [*"rw123e"], "no node needs a reboot"
     charlie.tells["installed and running"] = (
         "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
     )
@@ -55,7 +55,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     assert "protected by on-fail=block" in text(proposal)
     for key, said in {
         "n": "--node charlie",
-        "t": "vmferry pauses each time a node is back",
+        "e": "vmferry pauses each time a node is back",
     }.items():
         [switch] = [each for each in proposal.switches if each.key == key]
         assert (said in text(proposal), switch.on) == (key == "n", False)
@@ -63,7 +63,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
         proposal = await table.proposal()
         assert said in text(proposal)
         assert "--node alpha --update on" not in text(proposal)
-    assert [each.key for each in proposal.switches if each.on] == [*"3nt"]
+    assert [each.key for each in proposal.switches if each.on] == [*"3ne"]
     await table.confirm(typed=True)
     assert "paused: charlie is back" in table.ui.said[-1]
     action.begin(Selection())

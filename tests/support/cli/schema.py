@@ -242,6 +242,7 @@ class MemorySchema(Strict):
     huge_pages: bool
     free_bytes: int | None
     free_after_bytes: int | None
+    while_empty: str | None
 
 
 class OverviewSchema(Strict):

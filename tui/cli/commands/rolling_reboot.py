@@ -37,7 +37,13 @@ from tui.cli.formats.reboot import plan_document
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
-from tui.cli.runner.options import ALLOW_STATE_LOSS, ALLOW_UNCHECKED, VERBOSE, ChangeOptions
+from tui.cli.runner.options import (
+    ALLOW_OVERFILL,
+    ALLOW_STATE_LOSS,
+    ALLOW_UNCHECKED,
+    VERBOSE,
+    ChangeOptions,
+)
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
@@ -119,6 +125,7 @@ class _RebootOptions(Struct, frozen=True):
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
 @click.option("--start", is_flag=True, help="With --end: start the VMs that were shut down.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
+@ALLOW_OVERFILL
 @ALLOW_STATE_LOSS
 @ALLOW_UNCHECKED
 @VERBOSE
@@ -136,6 +143,7 @@ def rolling_reboot(
     shut_down: tuple[str, ...],
     protect: bool,
     allow_reboot: bool,
+    allow_overfill: bool,
     allow_state_loss: bool,
     allow_unchecked: bool,
     verbose: bool,
@@ -165,7 +173,14 @@ def rolling_reboot(
         raise click.UsageError("--start needs --end")
     words = () if no_reboot else _words(command)
     given = ChangeOptions(
-        yes, allow_reboot, dry_run, as_json, allow_unchecked, verbose, allow_state_loss
+        yes,
+        allow_reboot,
+        dry_run,
+        as_json,
+        allow_unchecked,
+        verbose,
+        allow_state_loss,
+        allow_overfill,
     )
     if go_on or end:
         return invoke(

@@ -9,6 +9,7 @@ from backends.analysis.overview import (
     align_rows,
     describe_shortages,
     group_rows,
+    name_memory,
     tabulate_memory,
 )
 from backends.model.effects import is_patch
@@ -70,8 +71,9 @@ def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
             yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
         else:
             yield f"{heading}  {group.list_names(_WIDTH - len(heading))}", tone
+    label = name_memory(overview.memory)
     for number, cells in enumerate(tabulate_memory(overview.memory)):
-        yield f"{'' if number else 'Memory':<8}{''.join(text for text, _ in cells)}", None
+        yield f"{'' if number else label:<{len(label)}}  {''.join(text for text, _ in cells)}", None
     width = max((len(each.node) for each in overview.nodes), default=0)
     for each in overview.nodes:
         yield f"{each.node:<{width}}  {each.text}", Tone.WARNING if each.is_warning else None
@@ -168,6 +170,7 @@ def _overview_document(overview: Overview) -> dict[str, object]:
                 "huge_pages": each.huge_pages,
                 "free_bytes": each.free,
                 "free_after_bytes": each.free_after,
+                "while_empty": each.while_empty,
             }
             for each in overview.memory
         ],
