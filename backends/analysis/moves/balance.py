@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.memory import order_that_fits
 from backends.analysis.moves.placement import NO_PAGES, Capacity
 from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
 from backends.model.cluster import VM, Cluster, Node, VMState
@@ -16,7 +17,6 @@ EVEN_ENOUGH = 0.1
 """Nothing is proposed while the nodes' shares of used memory differ by no more than this."""
 _GOAL = 0.03
 """A balance ends at this difference, so that it takes more than a small change to need another."""
-_ATTEMPTS = 8
 _LEAST_GAIN = 0.005
 """A move has to reduce the strain by this much for each share of a node's memory that it copies."""
 _NEARLY_BEST = 0.9
@@ -72,14 +72,17 @@ class _Load(Struct):
     node: Node
     memory: float
     cpu: float
+    used_bytes: int
 
     def shares_of(self, vm: VM) -> tuple[float, float]:
         memory = (ordinary_memory_bytes(vm) or 0) / (self.node.memory_bytes or 1)
         return memory, (_work(vm) or 0) / self.node.cpus if self.node.cpus else 0
 
-    def add(self, shares: tuple[float, float], sign: int) -> None:
-        self.memory += sign * shares[0]
-        self.cpu += sign * shares[1]
+    def add(self, vm: VM, sign: int) -> None:
+        self.used_bytes += sign * (ordinary_memory_bytes(vm) or 0)
+        memory, cpu = self.shares_of(vm)
+        self.memory += sign * memory
+        self.cpu += sign * cpu
 
     def strain_of(self, shares: tuple[float, float], sign: int, mean: float) -> float:
         """Return how the node's strain changes if a VM arrives (1) or leaves (-1). The strain is
@@ -91,7 +94,7 @@ class _Load(Struct):
 
 def _read_loads(cluster: Cluster) -> dict[str, _Load]:
     return {
-        node.name: _Load(node, used / node.memory_bytes, (node.cpu_percent or 0) / 100)
+        node.name: _Load(node, used / node.memory_bytes, (node.cpu_percent or 0) / 100, used)
         for node in sorted(cluster.nodes, key=lambda node: node.name)
         if node.can_host and node.memory_bytes and (used := node.memory_used_bytes) is not None
     }
@@ -121,24 +124,27 @@ def list_candidates(cluster: Cluster) -> dict[str, list[str]]:
 def balance(
     cluster: Cluster, candidates: Mapping[str, Sequence[str]], pages: PageBudget = NO_PAGES
 ) -> dict[str, str]:
-    """Return the targets of the moves that even out the nodes, the most useful first.
+    """Return the targets of the moves that even out the nodes, in an order in which they fit.
 
-    A second run should have nothing to add. But a large VM can leave a gap on a full node, which
-    others could fill only afterwards. In that case, plans without that VM are tried.
+    A second run has nothing to add, because the descent ends only where that would not begin. So
+    a move may need the memory that earlier ones free: see `find_waiting`.
     """
     if is_even(cluster):
         return {}
-    barred: set[str] = set()
-    plans = []
-    for _ in range(_ATTEMPTS):
-        descent = _Descent(cluster, candidates, pages)
-        plans.append(targets := descent.run(barred))
-        if (gap := descent.find_gap()) is None:
-            return targets
-        if not (left := [vm for vm in cluster.vms if vm.id in targets and vm.node == gap]):
-            break
-        barred.add(max(left, key=_estimate_cost).id)
-    return plans[0]
+    targets = _Descent(cluster, candidates, pages).run()
+    if not find_waiting(cluster, targets):
+        return targets
+    return {vm: targets[vm] for wave in order_that_fits(cluster, targets) or () for vm in wave}
+
+
+def find_waiting(cluster: Cluster, targets: Mapping[str, str]) -> frozenset[str]:
+    """Return the VMs that do not fit on their targets unless others leave those first."""
+    capacity, waiting = Capacity(cluster, NO_PAGES), set()
+    for vm in filter(None, map(cluster.vm, targets)):
+        capacity.take([vm], targets[vm.id])
+        if capacity.left_bytes(vm, targets[vm.id]) < 0:
+            waiting.add(vm.id)
+    return frozenset(waiting)
 
 
 class _Descent:
@@ -158,22 +164,33 @@ class _Descent:
             vm.id: {name: loads[name].shares_of(vm) for name in (*vm.nodes, *candidates[vm.id])}
             for vm in self._vms
         }
+        self._held = {vm.id: vm.nodes[0] for vm in self._vms}
+        """The node on which each VM takes memory, even if it has a target."""
 
-    def run(self, barred: Collection[str]) -> dict[str, str]:
-        while not _is_within(self._loads.values(), _GOAL) and (step := self._choose_step(barred)):
-            self._move(*step)
-        return self.targets
+    def run(self) -> dict[str, str]:
+        """Descend until a second run would not begin. It ends, as each step reduces the strain."""
+        loads = self._loads.values()
+        while True:
+            while not _is_within(loads, _GOAL) and (step := self._choose_step()):
+                self._move(*step)
+            self._settle()
+            if _is_within(loads, EVEN_ENOUGH) or self._choose_step() is None:
+                return self.targets
 
-    def find_gap(self) -> str | None:
-        """Free the memory of the VMs that have left, and return a second run's first target."""
+    def _settle(self) -> None:
+        """Take the state that a second run would read: without rounding errors, and with the memory
+        free that VMs have left. Huge pages stay taken, because the doctor expects a move to fail if
+        they are not free now."""
+        for load in self._loads.values():
+            load.memory = load.used_bytes / (load.node.memory_bytes or 1)
         for vm in self._vms:
-            if vm.id in self.targets:
-                self._capacity.release([vm], vm.nodes[0])
-        step = None if _is_within(self._loads.values(), EVEN_ENOUGH) else self._choose_step(())
-        return step[1] if step else None
+            place, held = self.targets.get(vm.id, vm.nodes[0]), self._held[vm.id]
+            if place != held and not vm.on_huge_pages:
+                self._capacity.release([vm], held)
+                self._held[vm.id] = place
 
-    def _choose_step(self, barred: Collection[str]) -> tuple[VM, str] | None:
-        steps = [step for step in self._list_steps() if step[1].id not in barred]
+    def _choose_step(self) -> tuple[VM, str] | None:
+        steps = [*self._list_steps()]
         enough = _NEARLY_BEST * max((gain for gain, _, _ in steps), default=0)
         good = [(vm, node) for gain, vm, node in steps if gain >= enough]
         return min(good, key=lambda step: step[0].id not in self.targets, default=None)
@@ -191,19 +208,20 @@ class _Descent:
                 if name == source or name not in shares or load.memory + shares[name][0] > FULL:
                     continue
                 gain = relief - load.strain_of(shares[name], 1, self._mean)
-                if gain > best and (name == vm.node or self._capacity.fits([vm], name)):
+                if gain > best and (name == self._held[vm.id] or self._capacity.fits([vm], name)):
                     best, target = gain, name
             if target is not None:
                 yield best, vm, target
 
     def _move(self, vm: VM, target: str) -> None:
         source = self.targets.pop(vm.id, vm.nodes[0])
-        self._loads[source].add(self._shares[vm.id][source], -1)
-        self._loads[target].add(self._shares[vm.id][target], 1)
-        if source != vm.node:
+        self._loads[source].add(vm, -1)
+        self._loads[target].add(vm, 1)
+        if source != self._held[vm.id]:
             self._capacity.release([vm], source)
-        if target != vm.node:
+        if target != self._held[vm.id]:
             self._capacity.take([vm], target)
+        if target != vm.node:
             self.targets[vm.id] = target
 
 

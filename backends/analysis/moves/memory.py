@@ -18,6 +18,8 @@ from msgspec import Struct
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model.cluster import VM, Cluster
 
+MEASURED_WITHIN_S = 10.0
+"""After this long, the cluster state shows the memory that a VM has left behind."""
 _EFFORT = 1_000_000
 """The search gives up when it has tried this many placements, divided by the number of VMs."""
 

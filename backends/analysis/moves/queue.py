@@ -35,6 +35,8 @@ class Move(Struct, frozen=True):
     """Whether that also stays after the operation."""
     undoes: float | None = None
     """When the action began that this move takes back, in epoch seconds."""
+    waits_for_room: bool = False
+    """Whether it needs memory that earlier moves free. It then runs alone, after them."""
 
     def allows(self, verdict: Verdict) -> bool:
         """Whether the current verdict is no worse than the confirmed one."""

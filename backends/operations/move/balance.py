@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.balance import balance, is_even, list_candidates
+from backends.analysis.moves.balance import balance, find_waiting, is_even, list_candidates
 from backends.analysis.moves.estimate import converges_easily
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model import commands
@@ -13,12 +13,13 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
-from backends.model.text import all_of
+from backends.model.replace import replace
+from backends.model.text import all_of, some_of
 from backends.operations.core.completion import advise, with_report
 from backends.operations.core.measurements import estimate_migrations
-from backends.operations.core.proposal import Context
+from backends.operations.core.proposal import Context, Remark
 from backends.operations.core.steps import require_vm
-from backends.operations.move.proposal import MoveProposal, propose_moves
+from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
 from backends.operations.move.targets import list_arrivals, preview_targets, reject_moves
 
 _ROUNDS = 8
@@ -36,8 +37,12 @@ async def propose_balance(context: Context) -> MoveProposal | None:
             raise Refused(f"the free memory of {all_of(unknown)} is not known")
         return None
     context = await with_report(context)
-    verdicts = await plan_balance(context)
-    return await propose_moves(context, "Balance the nodes", verdicts) if verdicts else None
+    if not (verdicts := await plan_balance(context)):
+        return None
+    waiting = find_waiting(cluster, {each.vms[0]: each.node for each in verdicts})
+    order = Remark(f"The earlier moves make room for {some_of(sorted(waiting))}.")
+    options, effects = MoveOptions(waiting=waiting), [order] if waiting else []
+    return await propose_moves(context, "Balance the nodes", verdicts, options, effects)
 
 
 def why_no_balance(cluster: Cluster) -> str:
@@ -60,7 +65,9 @@ async def plan_balance(context: Context) -> list[Verdict]:
         if any(node not in candidates[vm] for vm, node in targets.items()):
             continue
         asked = {vm: node for vm, node in targets.items() if (vm, node) not in live}
-        for vm, verdict in (await preview_targets(backend, asked)).items():
+        waiting = find_waiting(cluster, targets)
+        for vm, found in (await preview_targets(backend, asked)).items():
+            verdict = _with_room(found) if vm in waiting else found
             if verdict.kind is advise(context, verdict).kind is VerdictKind.LIVE:
                 live[vm, verdict.node] = verdict
             elif verdict.kind is not VerdictKind.REFUSED:
@@ -72,6 +79,14 @@ async def plan_balance(context: Context) -> list[Verdict]:
         if (rounds := rounds + 1) == _ROUNDS:
             candidates = {vm: [n for n in candidates[vm] if (vm, n) in live] for vm in candidates}
     return []
+
+
+def _with_room(verdict: Verdict) -> Verdict:
+    """Return the verdict as it will be once the target has room. The queue judges each move again
+    before it begins."""
+    if verdict.kind is not VerdictKind.NO_ROOM or len(verdict.actions) > 1:
+        return verdict
+    return replace(verdict, kind=VerdictKind.LIVE, reasons=())
 
 
 async def _drop_risky(

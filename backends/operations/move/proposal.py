@@ -42,6 +42,8 @@ class MoveOptions(Struct, frozen=True):
     """When the action began that these moves take back."""
     only: frozenset[str] = frozenset()
     """The VMs that `keep` applies to, if not to all."""
+    waiting: frozenset[str] = frozenset()
+    """The VMs that need memory which earlier moves free."""
 
     def keeps(self, vm: str) -> bool:
         return self.keep and (vm in self.only or not self.only)
@@ -175,11 +177,12 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     first = protections(vms) if options.protect else ()
     rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
     expected = expect_protection(context, targets, permanent=options.protect)
+    alone = {*rebooted, *tied, *options.waiting}
     sent = tuple(
         command
         for keep, names in groupby(targets, options.keeps)
         for command in move_commands(
-            expected, {vm: targets[vm] for vm in names}, alone={*rebooted, *tied}, keep=keep
+            expected, {vm: targets[vm] for vm in names}, alone=alone, keep=keep
         )
     )
     return replace(
@@ -229,6 +232,7 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
             keep=options.keeps(move.vm),
             permanent=options.keeps(move.vm),
             undoes=options.undoes,
+            waits_for_room=move.vm in options.waiting,
         )
         for verdict in verdicts
         for move in confirmed(verdict)

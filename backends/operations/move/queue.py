@@ -6,15 +6,18 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
+from functools import partial
 from itertools import takewhile
 
 from backends.aio.latest import Latest
 from backends.aio.race import cancel
 from backends.analysis.moves.batches import at_once, needs_own_batch
+from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
+from backends.analysis.moves.verdict import free_memory_bytes
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, VmferryError, WorkflowFailed, join_errors
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
@@ -221,6 +224,8 @@ class MoveQueue:
                 if self._state.stopped is not None:
                     self._change(self._state.with_none_waiting(self._state.stopped))
                 return
+            if plans is None and wave[0].move.waits_for_room:
+                await run.until(partial(_has_room, wave[0]), within_s=MEASURED_WITHIN_S)
             plans = plans or await self._plans(run, wave)
             if going := [plan for plan in plans if self._waits(*plan.vms)]:
                 async with AsyncExitStack() as check:
@@ -332,6 +337,7 @@ class MoveQueue:
                 raise
             vm = require_vm(run.safeguards.apply_to(run.cluster), item.vm)
             alone = plan.reboots or needs_own_batch(vm) or vm.id in run.safeguards.tied
+            alone = alone or item.move.waits_for_room
             if plans and (alone or plan.keep != plans[0].keep):
                 break
             plans.append(plan)
@@ -417,6 +423,11 @@ class MoveQueue:
         going = [item for item in self._state.items if item.vm not in self._aborting]
         self._state = replace(self._state, eta_s=eta_s(going, self._state.limit))
         self.states.publish(self._state)
+
+
+def _has_room(item: QueueItem, cluster: Cluster) -> bool:
+    node = cluster.node(item.move.node)
+    return node is None or (free_memory_bytes(node) or 0) >= (item.memory_bytes or 0)
 
 
 def _item(vm: VM, move: Move, now: float) -> QueueItem:

@@ -10,7 +10,7 @@ from itertools import takewhile
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.memory import Wave, order_that_fits
+from backends.analysis.moves.memory import MEASURED_WITHIN_S, Wave, order_that_fits
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.moves.queue import Move
 from backends.backend import Backend
@@ -22,9 +22,6 @@ from backends.operations.core.steps import Progress, ProgressCallback, Stage, re
 from backends.operations.move.targets import preview_targets
 from backends.operations.reboot.readiness import let_pass
 from backends.operations.reboot.rules import away_from
-
-MEASURED_WITHIN_S = 10.0
-"""After this long, the cluster state shows the memory that a VM has left behind."""
 
 
 class ReturnOfVMs(Struct, frozen=True):

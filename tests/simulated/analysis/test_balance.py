@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.moves.balance import balance, best_target, list_candidates
+from backends.analysis.moves.balance import balance, best_target, is_even, list_candidates
 from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import (
@@ -122,16 +123,30 @@ def proposals(cluster: Cluster) -> tuple[Move, ...]:
     return tuple(Move(*each) for each in balance(cluster, list_candidates(cluster)).items())
 
 
+SWAPS = (40, 360, 520, 720, 1280, 2886, 3339, 3807, 3886)
+"""Seeds with which a full node can take small VMs only after a large one has left it."""
+
+
+def generate(seed: int) -> Cluster:
+    return uneven_cluster(2 + seed % 5, 6 + seed % 40, seed)
+
+
 def test_a_balance_evens_out_memory_and_a_second_one_moves_nothing() -> None:
-    repeated = []
-    for seed in range(300):
-        cluster = uneven_cluster(2 + seed % 5, 6 + seed % 40, seed)
+    for seed in (*range(300), *SWAPS):
+        cluster = generate(seed)
         targets = balance(cluster, list_candidates(cluster))
         balanced = with_moves(cluster, targets)
         assert not targets or unevenness(balanced) < unevenness(cluster), seed
-        repeated += [seed] if proposals(balanced) else []
-    # The known limit: two nodes have to swap VMs, and the fuller one has no room at first.
-    assert repeated == [40]
+        assert not proposals(balanced), seed
+
+
+@pytest.mark.parametrize("seed", SWAPS)
+def test_nodes_swap_vms_in_an_order_in_which_each_fits(seed: int) -> None:
+    cluster = generate(seed)
+    for move in proposals(cluster):
+        cluster = with_moves(cluster, {move.vm: move.node})
+        assert all(each.memory_used_bytes <= each.memory_bytes for each in cluster.nodes)
+    assert is_even(cluster)
 
 
 def test_of_two_equally_useful_vms_the_idle_one_moves() -> None:

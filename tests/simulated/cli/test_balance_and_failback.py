@@ -2,8 +2,9 @@
 
 import json
 
+from backends.clusters.simulated import SimulatedBackend
 from support.cli.scene import calm, on
-from support.workflow_helpers import written
+from support.workflow_helpers import leave_room, written
 
 
 def after_failover(node):
@@ -44,3 +45,19 @@ def test_balance_fills_an_empty_node_and_does_nothing_when_run_again(vmferry):
     sent = written(backend)
     again = vmferry("balance", "--yes", on=backend)
     assert (again.code, written(backend)) == (0, sent) and "nothing to do" in again.err
+
+
+def test_balance_moves_a_vm_to_a_full_node_once_another_has_left_it(vmferry):
+    backend = SimulatedBackend(2, 7, 1, 100.0, "calm")
+    state = backend.world.state
+    running = [guest for guest in state.guests.values() if guest.host]
+    sizes = {"alpha": [32, 32], "bravo": [2, 4, 4, 4]}
+    for guest in running:
+        guest.memory_bytes = (sizes[guest.host].pop() if sizes[guest.host] else 1) << 30
+        guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 0, 3600.0
+    leave_room(backend, alpha=1 << 29)
+    state.hosts["bravo"].memory_bytes = state.hosts["alpha"].memory_bytes
+    backend.world.advance(2)
+    ended = vmferry("balance", "--yes", on=backend)
+    assert ended.code == 0 and "make room for" in ended.err, ended.err
+    assert "balanced well enough" in vmferry("balance", "--yes", on=backend).err
