@@ -23,10 +23,12 @@ def test_two_vms_stop_in_one_write_and_start_again(operator, aftermath, lab):
 
 @pytest.mark.variant
 def test_vms_go_home_after_a_failover_that_vmferry_did_not_see(operator, aftermath, lab):
-    lab.run("bravo", "stonith_admin", "--reboot", "alpha")
+    # After a reboot, alpha would be back before its VMs have started elsewhere.
+    lab.run("bravo", "stonith_admin", "--fence", "alpha")
     lab.wait(
         lambda: all(lab.where(vm) not in (None, "alpha") for vm in VMS), PATIENCE_S, "failed over"
     )
+    lab.start("alpha")
     lab.wait_online()
     rest(lab)
     aftermath.check_harm(VMS, Cause.POWER)
