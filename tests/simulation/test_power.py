@@ -204,6 +204,10 @@ async def test_start_does_without_a_node_only_on_request(site):
     await site.vmferry("start-cluster --without charlie --yes")
     assert site.places().keys() == before.keys()
     assert [each.node for each in site.state.fenced] == ["charlie"]
+    site.world.boot("charlie")
+    ended = await site.vmferry("start-cluster --yes")
+    assert ended.last_line == f"the cluster is running again with {len(before)} VMs"
+    assert not site.world.cluster().shutdown
 
 
 def shrink_nodes(site, spare_bytes: int) -> None:

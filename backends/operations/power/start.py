@@ -245,7 +245,8 @@ class _Start:
             raise WorkflowFailed(f"Pacemaker could not be enabled at boot on {all_of(disabled)}")
         away = [vm.id for vm in run.cluster.vms if homes.get(vm.id, vm.node) != vm.node]
         moved = f" ({some_of(away)} on a different node)" if away else ""
-        run.say(Stage.DONE, f"the cluster is running again with {edits.count_vms(homes)}{moved}")
+        up = edits.count_vms([vm.id for vm in run.cluster.vms if vm.state in _UP])
+        run.say(Stage.DONE, f"the cluster is running again with {up}{moved}")
 
     async def _start_nodes(self) -> list[str]:
         """Start Pacemaker. Return the nodes where enabling it failed, which keep their marks."""
