@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.constraints import clearing_all, clearing_only, clearing_own, why_on_purpose
 from backends.analysis.health.assessment import confined_by_bans
-from backends.analysis.health.leftovers import require_readable
+from backends.analysis.health.leftovers import describe_record, require_readable
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import calls
@@ -22,8 +22,8 @@ from backends.model.audit import PlannedMoves
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, Command
-from backends.model.record import Life, Record
-from backends.model.text import all_of, moment_text
+from backends.model.record import ABANDONED_AFTER_S, Life, Record
+from backends.model.text import all_of, moment_text, span_text
 from backends.operations.core.completion import complete, with_report
 from backends.operations.core.proposal import (
     AnyProposal,
@@ -56,6 +56,17 @@ def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
     """Return all records of the abandoned operations that concern this resource."""
     runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
     return tuple(record for record in cluster.records if record.run in runs and record.is_abandoned)
+
+
+def require_no_record(cluster: Cluster, name: str) -> None:
+    """Raise `Refused` if this resource has a record. One that is not abandoned yet may still be
+    that of a vmferry that has just been killed."""
+    if record := next((r for r in cluster.records if name in (r.resource, r.cause)), None):
+        silence = span_text(ABANDONED_AFTER_S)
+        raise Refused(
+            describe_record(record),
+            fix=f"if that vmferry was killed, repeat this after {silence}; nothing was changed",
+        )
 
 
 async def propose_clear(context: Context, name: str) -> AnyProposal:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 
 import pytest
 
@@ -51,6 +52,14 @@ def test_move_leaves_an_unreadable_record_as_it_is(vmferry):
     records = backend.world.state.records
     assert vmferry("migrate", "web1", "bravo", "--yes", on=backend).code == 0
     assert (backend.world.state.records, backend.world.guest("web1").on_fail) == (records, "block")
+
+
+def test_clear_does_not_overlook_the_record_of_a_vmferry_that_was_just_killed(vmferry):
+    backend = with_record(LATER | {"vmferry-format": "1"})
+    backend.world.state.signs[OWNER["vmferry-run"]] = math.inf
+    ended = vmferry("clear", "web1", "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, [])
+    assert "web1 has on-fail=block" in ended.err and "repeat this after 20 s" in ended.err
 
 
 def test_colleagues_maintenance_outlasts_a_refresh(vmferry):

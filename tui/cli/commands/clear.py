@@ -8,7 +8,7 @@ import click
 
 from backends.analysis.health.leftovers import require_readable
 from backends.guest import identify_vm
-from backends.operations.move.clear import find_abandoned, propose_clear
+from backends.operations.move.clear import find_abandoned, propose_clear, require_no_record
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import constraint_document
 from tui.cli.formats.proposal import actions_document
@@ -46,6 +46,7 @@ async def _clear(typed: str, cli: Invocation) -> None:
     vm, subject = cli.backend.cluster.vm(name), vm_subject(cli.backend, name)
     constraints = vm.constraints if vm is not None else ()
     if not constraints and not find_abandoned(cli.backend.cluster, name):
+        require_no_record(cli.backend.cluster, name)
         cli.report_needless(subject, f"no move has left a constraint on {name}")
         return
     proposal = await propose_clear(cli.context, name)
