@@ -27,9 +27,10 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
+from backends.model.failures import cite
 from backends.model.plan import Command
 from backends.model.resources import ChangedOption
-from backends.model.text import all_of
+from backends.model.text import all_of, with_reason
 from backends.operations.core.completion import complete
 from backends.operations.core.marks import why_reserved
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
@@ -214,7 +215,8 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
         from backends.logs.failures import explain_fencing
 
         reason = await explain_fencing(backend, node, backend.cluster.taken_at) or reason
-        raise _disproven(backend, entry, node, f"the fence device does not work: {reason}")
+        what = with_reason("the fence device does not work", cite(reason))
+        raise _disproven(backend, entry, node, what)
     try:
         await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
     except WorkflowFailed as error:
@@ -227,7 +229,9 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
                 where=node,
                 fix=f"keep it in standby until `stonith_admin --history {node}` shows the end",
             ) from error
-        what = f"the fence device reports success, but does not cut the power: {error.what}"
+        what = with_reason(
+            "the fence device reports success, but does not cut the power", error.what
+        )
         raise _disproven(backend, entry, node, what) from error
 
 

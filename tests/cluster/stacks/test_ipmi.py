@@ -107,7 +107,7 @@ def test_fence_test_quotes_the_agent_and_passes_with_the_right_password(site):
         site.sh("alpha", "crm_resource --cleanup")
         site.settle()
         assert site.vmferry("fence-test", "charlie", "--yes").returncode == 0
-    assert "does not work: fence_ipmilan: " in failed.stderr
+    assert 'does not work: "fence_ipmilan: ' in failed.stderr
 
 
 def test_logs_hide_a_former_password(site):

@@ -81,6 +81,17 @@ async def test_a_device_that_refuses_or_lies_fails(
     assert unfinished(journal) == []
 
 
+async def test_the_error_of_the_fence_agent_is_quoted(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    said = "fence_ipmilan: Failed: Unable to obtain correct plug status"
+    monkeypatch.setattr("backends.logs.failures.explain_fencing", AsyncMock(return_value=said))
+    backend.world.state.hosts["charlie"].fence_device = FenceDevice.REFUSES
+    proposal = await propose_fence_test(Context(backend, journal), "charlie")
+    error = await failure_of(confirm_and_run(proposal))
+    assert error.what == f'the fence device does not work: "{said}"'
+
+
 @pytest.mark.parametrize("name", ["fence-reaction", "fencing-reaction"])
 async def test_fence_test_is_refused_if_the_node_would_reboot_itself(
     backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch, name: str
