@@ -225,6 +225,7 @@ async def make(names: Iterable[str], png: Path | None) -> None:
         picture = PICTURES[name]
         async with still(picture) as shot:
             await picture.scene(shot)
+            await shot.until(lambda: "checking failover" not in shot.text())
             await shot.film(1)
         svg = animate(shot.frames, shot.poster) if shot.frames[1:] else shot.frames[0][0]
         (HERE / f"{name}.svg").write_text(svg)
