@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 from itertools import chain, starmap
 
@@ -30,7 +30,8 @@ from backends.model.cluster import Cluster
 from backends.model.commands import clear_node_history, moves, standby
 from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer, VmferryError
-from backends.model.findings import Code, Doubt, Finding, Report
+from backends.model.findings import Code, Doubt, Finding, Report, Topic
+from backends.model.impact import Effect
 from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
@@ -270,7 +271,8 @@ def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
             forecast=(),
             risks=(),
         )
-    warnings = [f"the doctor: {remark}" for remark in remarks(predicted, report)]
+    relevant = _drop_shortages(report, draft.given_room)
+    warnings = [f"the doctor: {remark}" for remark in remarks(predicted, relevant)]
     if (warnings or whole.reasons) and (age := age_in_words(report, time.time())):
         warnings.append(age)
     if verdicts:
@@ -288,6 +290,18 @@ def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         needs_unchecked=draft.needs_unchecked or facts.needs_consent,
         stopped=tuple(dict.fromkeys((*draft.stopped, *stopped))),
     )
+
+
+def _drop_shortages(report: Report, vms: Collection[str]) -> Report:
+    """Drop the findings that these VMs lack ordinary memory now. If they would still lack it in
+    their turn, the overview says so."""
+    kept = (
+        each
+        for each in report.findings
+        if each.vm not in vms
+        or (each.topic, each.check, each.impact.migration) != (Topic.MEMORY, "room", Effect.RISKY)
+    )
+    return replace(report, findings=tuple(kept)) if vms else report
 
 
 def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

@@ -133,6 +133,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Stopped VMs with the memory that they will take, which the cluster's state lacks."""
     newcomers: tuple[str, ...] = ()
     """The VMs whose start needs consent if it overfills a node, as any move does."""
+    given_room: frozenset[str] = frozenset()
+    """The VMs on whose targets its earlier moves free memory, which the doctor cannot foresee."""
     node_rows: tuple[NodeRow, ...] = ()
     overview: Overview | None = None
     """`complete` makes it if the plan has rows, or concerns several VMs."""

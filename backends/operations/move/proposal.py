@@ -159,6 +159,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     context, options, cluster = blank.context, blank.plan, blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
+    freed = {node for vm, node in targets.items() if vm in options.waiting}
     draft = replace(
         blank,
         goal=partial(_list_misplaced, verdicts),
@@ -169,6 +170,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
         version=verdicts[0].version,
         effects=(*blank.effects, *([Remark(_QUEUED)] if len(vms) > 1 else ())),
         rows=tuple(row for row in blank.rows if row.target or row.vm not in targets),
+        given_room=frozenset(vm for vm, node in targets.items() if node in freed),
         risks=(_PARALLEL,) if len(vms) > 1 else (),
     )
     if refused := [verdict for verdict in verdicts if verdict.kind is VerdictKind.REFUSED]:

@@ -60,4 +60,5 @@ def test_balance_moves_a_vm_to_a_full_node_once_another_has_left_it(vmferry):
     backend.world.advance(2)
     ended = vmferry("balance", "--yes", on=backend)
     assert ended.code == 0 and "make room for" in ended.err, ended.err
+    assert "GiB needed" not in ended.err, ended.err
     assert "balanced well enough" in vmferry("balance", "--yes", on=backend).err
