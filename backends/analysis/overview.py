@@ -84,8 +84,11 @@ def describe_row(row: Row) -> str:
 
 def describe_shortages(memory: Iterable[Memory], verb: str = "OVERFILLS") -> str:
     """Name the nodes that are overfilled; empty if none is."""
-    short = [f"{_name(each)} by {bytes_text(each.shortage)}" for each in memory if each.shortage]
-    return f"{verb} {some_of(short)}" if short else ""
+    pools = [each for each in memory if each.shortage]
+    short = [f"{_name(each)} by {bytes_text(each.shortage)}" for each in pools]
+    turns = [*dict.fromkeys(each.while_empty for each in pools if each.while_empty)]
+    when = f" while {'another node' if turns[1:] else turns[0]} is empty" if turns else ""
+    return f"{verb} {some_of(short)}{when}" if short else ""
 
 
 def name_memory(memory: Sequence[Memory]) -> str:

@@ -148,6 +148,17 @@ def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
     return find_interrupted(backend, journal).entries
 
 
+def crowd_bravo(backend: SimulatedBackend, **free_gib: int) -> None:
+    """Of 3 nodes with 6 VMs, leave bravo too little for db-replica. If charlie's db-primary goes to
+    alpha, db-replica has to make way there."""
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 1 << 30
+    backend.world.guest("db-replica").memory_bytes = 8 << 30
+    backend.world.advance(2)
+    room = {"alpha": 30, "bravo": 1, "charlie": 30} | free_gib
+    leave_room(backend, **{node: gib << 30 for node, gib in room.items()})
+
+
 def leave_room(backend: SimulatedBackend, **free_bytes: int) -> None:
     """Shrink these nodes, so that they have this much free memory."""
     for node in backend.world.cluster().nodes:

@@ -113,7 +113,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
     turns: tuple[tuple[str, tuple[Action, ...]], ...] = ()
-    """The nodes that it empties one after the other, each with its part of `actions`."""
+    """The nodes that it empties one after the other, each with the net moves of its turn."""
     at_once: int | None = None
     """How many VMs may leave a node at the same time, if not as many as usual."""
     audited: PlannedMoves | None = None

@@ -207,8 +207,8 @@ def _draft(
     run: Callable[[RebootProposal, Run], Awaitable[None]],
 ) -> RebootProposal:
     evacuations = [turn.evacuation for turn in plan.turns]
-    turns = tuple((turn.node, tuple(_list_actions(turn))) for turn in plan.turns)
-    moving = {action.resource for _, actions in turns for action in actions}
+    actions = tuple(action for turn in plan.turns for action in _list_actions(turn))
+    moving = {action.resource for action in actions}
     staying = (row for row in plan.staying if row.vm not in moving)
     policy = replace(context.policy, protect=context.policy.protect or plan.reboot.protect)
     return Proposal(
@@ -220,10 +220,10 @@ def _draft(
         label="Reboot the nodes",
         doing=_DOING,
         in_turns=True,
-        turns=turns,
+        turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
         commands=plan.commands,
         main_commands=tuple(command for command in plan.commands if command.node),
-        actions=tuple(action for _, actions in turns for action in actions),
+        actions=actions,
         effects=tuple(_effects(plan)),
         rows=(*staying, *list_downtimes(plan)),
         node_rows=tuple(list_node_rows(plan)),
@@ -248,6 +248,25 @@ def _list_actions(turn: Turn) -> Iterator[Action]:
     for action in turn.evacuation.actions(WAY, standby=True):
         is_shut_down = action.resource in turn.shut_down
         yield replace(action, kind=ActionKind.STOP, target=None) if is_shut_down else action
+
+
+def _list_net_moves(turn: Turn) -> Iterator[Action]:
+    """Yield one action for each resource, from where it is to where it waits during the turn.
+
+    The standby was predicted without the moves before it. A VM elsewhere makes way in it only if
+    the standby still has something to send to its node.
+    """
+    by_moves = {each.resource for each in turn.evacuation.by_moves}
+    net: dict[str, Action] = {}
+    for action in _list_actions(turn):
+        net[action.resource] = replace(action, source=net.get(action.resource, action).source)
+    yield from (each for each in net.values() if each.resource in by_moves)
+    rest = [each for each in net.values() if each.resource not in by_moves]
+    sources = {turn.node, None}
+    while due := [each for each in rest if each.source in sources]:
+        yield from due
+        rest = [each for each in rest if each.source not in sources]
+        sources = {each.target for each in due}
 
 
 def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:

@@ -14,7 +14,7 @@ from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.state import MiB
 from support.cli.fixtures import Vmferry
 from support.cli.schema import ProgressLine, ProposalSchema, Strict
-from support.workflow_helpers import outline, written
+from support.workflow_helpers import crowd_bravo, leave_room, outline, written
 
 
 class Leaving(Strict):
@@ -220,3 +220,31 @@ def test_the_plan_of_a_rolling_reboot_is_short(vmferry: Vmferry) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     said = vmferry("rolling-reboot", "--allow-reboot", "--dry-run", on=backend).out
     assert said.count("live, and back") == 4 and "<diff" not in said and len(said) < 10_000
+
+
+def test_a_peak_that_overfills_is_refused_without_allow_overfill(vmferry: Vmferry) -> None:
+    backend = SimulatedBackend(3, 6, 1, 100.0, "calm")
+    crowd_bravo(backend)
+    ended = vmferry("rolling-reboot", "charlie", "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, []), ended.err
+    assert "while charlie is empty" in ended.err and "--allow-overfill" in ended.err
+    ended = vmferry("rolling-reboot", "charlie", "--yes", "--allow-overfill", on=again(backend))
+    assert ended.code == 0, ended.err
+
+
+def test_yes_is_enough_if_each_turn_just_fits(vmferry: Vmferry) -> None:
+    backend = small()
+    for guest in backend.world.state.guests.values():
+        guest.memory_bytes, guest.apart_from = 8192 * MiB, None
+    backend.world.advance(2)
+    leave_room(backend, **dict.fromkeys(("alpha", "bravo", "charlie"), 8192 * MiB))
+    ended = vmferry("rolling-reboot", "alpha", "charlie", "--yes", on=backend)
+    assert ended.code == 0 and "OVERFILL" not in ended.err, ended.err
+
+
+def test_yes_is_enough_if_only_a_bare_standby_would_overfill(vmferry: Vmferry) -> None:
+    """It would send db-primary to alpha, and db-replica from there to bravo."""
+    backend = SimulatedBackend(3, 6, 1, 100.0, "calm")
+    crowd_bravo(backend, alpha=0, bravo=4)
+    ended = vmferry("rolling-reboot", "charlie", "--yes", on=backend)
+    assert ended.code == 0 and "OVERFILL" not in ended.err, ended.err
