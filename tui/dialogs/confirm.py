@@ -51,6 +51,7 @@ _TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent 
 _MOST_CHANGES = 3
 _SPARE_CELLS = 6
 _CHECKBOXES_IN_SIGHT = 8
+_CHECKBOXES_BESIDE_OVERFILL = 4
 _EDIT_KEYS = "xtf"
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
@@ -291,7 +292,10 @@ class ConfirmDialog(Modal[Then]):
         place, switches = self.query_one("#switches"), self._switches()
         shown = [each.on or self._shows_details or not each.is_detail for each in switches]
         place.display = any(shown)
-        self._table_state.checkboxes = min(sum(shown), _CHECKBOXES_IN_SIGHT)
+        is_tight = self.has_class("-short") and self._proposal and self._proposal.overfills
+        most = _CHECKBOXES_BESIDE_OVERFILL if is_tight else _CHECKBOXES_IN_SIGHT
+        place.styles.max_height = most
+        self._table_state.checkboxes = min(sum(shown), most)
         if len(place.children) != len(switches):
             await place.remove_children()
             await place.mount_all(_Checkbox(partial(self._turn, n)) for n in range(len(switches)))

@@ -164,6 +164,8 @@ class Confirmation:
     )
     """Returns the edits that are offered while these VMs are selected."""
     bad: bool = False
+    overfills: bool = False
+    """Whether it overfills a node. On a short screen, checkboxes then give way to that."""
     version: CibVersion | None = field(default=None, compare=False)
     """The cluster's CIB version when it was made; `None` if it does not depend on that."""
     replacement: Callable[[], Confirmation | None] | None = field(default=None, compare=False)

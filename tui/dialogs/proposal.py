@@ -78,6 +78,7 @@ def proposal_dialog(
         fails = any(verdict.expected_failures for verdict in proposal.verdicts)
         return replace(dialog, enter=answer, bad=fails)
     words, purpose = _choose_words(proposal)
+    dialog = replace(dialog, overfills=bool(proposal.overfilled))
     if fallback is not None and fallback.commands and not _takes_word(fallback):
         dialog = replace(dialog, enter=_answer(fallback, start))
     return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from backends.clusters.simulated import SimulatedBackend
 from backends.model.errors import WorkflowFailed
 from backends.model.overview import Fate, Memory, Overview, Row
 from backends.model.replace import replace
+from backends.operations.core.proposal import Remark
 from backends.operations.move.proposal import propose_move
 from support.app_operator import STRIDE_S, Operator, at_the_app
 from support.app_scene import boots, confirm, until_arrived, vm_of, writes
+from support.operations.scene import living
+from support.workflow_helpers import crowd_bravo
+from tui.dialogs.content import Switch
 from tui.dialogs.proposal import proposal_dialog
 
 SMALL = (80, 24)
@@ -126,3 +131,40 @@ async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, 
         await confirm(operator)
         await until_planned(operator, f"[x] 1  {node}")
         assert operator.sees("Peak memory") and not operator.sees("Fix legacy-erp")
+
+
+async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(backend, journal):
+    nodes = [f"hypervisor-{n:02}" for n in range(16)]
+    fates = (Fate.LIVE, Fate.STOPS, Fate.RESTARTS)
+    rows = tuple(Row(f"vm-{n:03}", fates[n % 3], "alpha", "bravo") for n in range(300))
+    memory = tuple(Memory(e, 100, 9, n, while_empty=nodes[n - 1]) for n, e in enumerate(nodes))
+    headline = Remark(f"Reboots 10 of 16 nodes, without {', '.join(nodes[:6])}; 400 migrations")
+    async with at_the_app(backend, journal, SMALL) as operator:
+        runner = operator.controller.runner
+
+        async def make(_variant):
+            proposal = replace(
+                await propose_move(runner.context, ["web1", "legacy-erp"], "bravo"),
+                overview=Overview(rows, memory=memory),
+                effects=(headline,),
+                overfilled=tuple(nodes[10:]),
+            )
+            return proposal_dialog(proposal, print, [Switch("", e, False, print) for e in nodes])
+
+        runner.propose("Plan", make)
+        for text in ("OVERFILLS hypervisor-10 by", "is empty", "100 VMs stop", "100 VMs restart"):
+            await operator.until_sees(text)
+
+
+async def test_a_peak_that_overfills_needs_its_own_word(journal):
+    cluster = SimulatedBackend(3, 6, 1, speed=0, scenario="calm")
+    crowd_bravo(cluster)
+    async with living(cluster) as backend, at_the_app(backend, journal, SMALL) as operator:
+        operator.controller.actions["rolling_reboot"].begin(operator.board.selection, ["charlie"])
+        await until_planned(operator, "Type REBOOT OVERFILL")
+        assert operator.sees("OVERFILLS bravo by") and operator.sees("while charlie is empty")
+        await operator.press(*"REBOOT", "enter")
+        assert operator.sees("Type REBOOT OVERFILL") and not writes(operator)
+        await operator.press("space", *"OVERFILL")
+        await confirm(operator)
+        await operator.until(lambda: vm_of(operator, "db-replica").node == "bravo", "overfilled")
