@@ -142,6 +142,16 @@ class Backend(ABC):
     async def refresh(self) -> None:
         """Read the state now, without waiting for a change."""
 
+    async def catch_up(self) -> None:
+        """Like `refresh`, but the state stays if the CIB is proven not to have changed. A fencing
+        that somebody has just requested by hand may be missing then."""
+        await self.refresh()
+
+    async def list_domains(self, node: str) -> frozenset[str] | None:
+        """Ask an open connection to the node's libvirt for its active domains. `None` if there is
+        none, or no answer in time."""
+        return None
+
     @abstractmethod
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
         """Ask the scheduler what moving these VMs to each of these nodes would do, in one batch.

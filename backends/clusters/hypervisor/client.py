@@ -51,7 +51,7 @@ class LibvirtClient:
         self.ended = self._connection.ended
         self._last: Sample | None = None
         self._sized_at = 0.0
-        self._memory: tuple[int | None, int | None] = (None, None)
+        self._memory: tuple[int | None, int | None, int | None] = (None, None, None)
         self._memory_at = 0.0
 
     async def sample(self) -> Sample:
@@ -69,12 +69,17 @@ class LibvirtClient:
         lately = at - self._memory_at < MEMORY_S
         if before is None or not (lately and (before.lacks_rates or stats.is_calm(before, now))):
             self._memory, self._memory_at = await self._connection.call(_memory), at
-        self._last = replace(now, memory_bytes=self._memory[0], memory_used_bytes=self._memory[1])
+        total, used, cached = self._memory
+        self._last = replace(now, memory_bytes=total, memory_used_bytes=used, cached_bytes=cached)
         return self._last
 
     async def touch_domains(self) -> None:
         """Return once no other call holds the lock of a domain."""
         await self._connection.call(_touch_domains)
+
+    async def list_domains(self) -> frozenset[str]:
+        """The names of the active domains."""
+        return await self._connection.call(_list_domains)
 
     async def versions(self) -> tuple[str, str | None]:
         """Of libvirt, and of its QEMU if it has one."""
@@ -120,6 +125,11 @@ def _touch_domains(connection: libvirt.virConnect) -> None:
     connection.getAllDomainStats(libvirt.VIR_DOMAIN_STATS_STATE, _FLAGS)
 
 
+def _list_domains(connection: libvirt.virConnect) -> frozenset[str]:
+    active = connection.listAllDomains(libvirt.VIR_CONNECT_LIST_DOMAINS_ACTIVE)
+    return frozenset(domain.name() for domain in active)
+
+
 def _cpu(connection: libvirt.virConnect) -> tuple[int | None, int | None]:
     return stats.cpu(connection.getCPUStats(libvirt.VIR_NODE_CPU_STATS_ALL_CPUS))
 
@@ -128,8 +138,9 @@ def _cpus(connection: libvirt.virConnect) -> int:
     return int(connection.getInfo()[2])
 
 
-def _memory(connection: libvirt.virConnect) -> tuple[int | None, int | None]:
-    return stats.memory(connection.getMemoryStats(libvirt.VIR_NODE_MEMORY_STATS_ALL_CELLS))
+def _memory(connection: libvirt.virConnect) -> tuple[int | None, int | None, int | None]:
+    told = connection.getMemoryStats(libvirt.VIR_NODE_MEMORY_STATS_ALL_CELLS)
+    return *stats.memory(told), stats.cached(told)
 
 
 def _versions(connection: libvirt.virConnect) -> tuple[str, str | None]:

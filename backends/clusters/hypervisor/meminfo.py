@@ -16,11 +16,14 @@ from backends.model.replace import replace
 
 SCRIPT = (
     'grep -EHs "^(MemFree|MemAvailable|Buffers|Cached):|^[0-9]" /proc/meminfo'
-    " /sys/kernel/mm/hugepages/*/free_hugepages; true"
+    " /sys/kernel/mm/hugepages/*/free_hugepages /sys/kernel/mm/hugepages/*/nr_hugepages; true"
 )
 COMMAND = ("sh", "-c", SCRIPT)
 _LINE = re.compile(r"(\w+): +(\d{1,15}) kB$", re.MULTILINE)
 _HUGE = re.compile(r"/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})$", re.MULTILINE)
+_HAS_HUGE = re.compile(r"_hugepages:[1-9]")
+NOTICED_BYTES = 128 << 20
+"""A smaller change of the cache is not worth a command."""
 
 
 class NodeMemory(Struct, frozen=True):
@@ -28,6 +31,8 @@ class NodeMemory(Struct, frozen=True):
 
     held_cache_bytes: int
     free_huge_pages_bytes: int
+    cached_bytes: int = 0
+    has_huge_pages: bool = False
 
 
 def parse(text: str) -> NodeMemory | None:
@@ -37,7 +42,17 @@ def parse(text: str) -> NodeMemory | None:
         return None
     free_and_cached = told["MemFree"] + told.get("Buffers", 0) + told.get("Cached", 0)
     huge = sum(int(size) * int(count) for size, count in _HUGE.findall(text))
-    return NodeMemory((free_and_cached - told["MemAvailable"]) * KiB, huge * KiB)
+    held_bytes = (free_and_cached - told["MemAvailable"]) * KiB
+    cached_bytes = told.get("Cached", 0) * KiB
+    return NodeMemory(held_bytes, huge * KiB, cached_bytes, bool(_HAS_HUGE.search(text)))
+
+
+def is_outdated(memory: NodeMemory | None, sample: Sample) -> bool:
+    """Whether the domains that have come or gone since `memory` was read may have changed it.
+    libvirt itself counts the memory of a guest that has neither huge pages nor shared memory."""
+    if memory is None or memory.has_huge_pages or sample.cached_bytes is None:
+        return True
+    return abs(sample.cached_bytes - memory.cached_bytes) >= NOTICED_BYTES
 
 
 def corrected(sample: Sample, memory: NodeMemory | None) -> Sample:

@@ -91,6 +91,7 @@ class Sample:
     memory_bytes: int | None = None
     memory_used_bytes: int | None = None
     free_huge_pages_bytes: int | None = None
+    cached_bytes: int | None = field(default=None, compare=False)
 
     @property
     def lacks_rates(self) -> bool:
@@ -144,6 +145,12 @@ def memory(stats: Mapping[str, object]) -> tuple[int | None, int | None]:
     if total is None or free[0] is None:
         return (total * KiB if total is not None else None), None
     return total * KiB, (total - sum(part or 0 for part in free)) * KiB
+
+
+def cached(stats: Mapping[str, object]) -> int | None:
+    """Bytes of a node's page cache and shared memory."""
+    kib = _integer(stats.get("cached"))
+    return None if kib is None else kib * KiB
 
 
 def cpu(stats: Mapping[str, object]) -> tuple[int | None, int | None]:

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
 from backends.aio.race import cancel
-from backends.clusters.hypervisor import stats, virsh_output
+from backends.clusters.hypervisor import meminfo, stats, virsh_output, workers
 from backends.clusters.hypervisor.stats import Job, Sample
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.process_io import Process, lines_of
@@ -25,8 +25,10 @@ export LC_ALL=C VIRSH_DEFAULT_CONNECT_URI=qemu:///system
 domains='domstats --list-active --nowait --raw --state'
 while read -r request domain; do
   case $request in
+    node) {meminfo.SCRIPT}; ({workers.SCRIPT}) ;;
     sample) virsh "nodeinfo; nodecpustats; nodememstats; $domains --cpu-total --balloon --vcpu" ;;
     touch) virsh "$domains" ;;
+    list) virsh -q list --name ;;
     versions) virsh version --daemon ;;
     job) virsh domjobinfo --rawstats --domain "$domain" ;;
     listen) virsh event --all --loop >&3 & trap "kill $!" EXIT ;;
@@ -67,7 +69,7 @@ class VirshClient:
     async def sample(self) -> Sample:
         succeeded, text = await self._ask("sample")
         if not succeeded:
-            raise Unreachable(f"virsh: {' '.join(text.split())[-200:]}", where=self._node)
+            raise self._error(text)
         sample = virsh_output.parse_sample(text, time.monotonic(), self._last)
         domains = {
             name: replace(domain, reset_at=self._resets.get(name))
@@ -76,8 +78,21 @@ class VirshClient:
         self._last = stats.with_rates(self._last, replace(sample, domains=domains))
         return self._last
 
+    async def read_node(self) -> str:
+        """What `meminfo.SCRIPT` and `workers.SCRIPT` print."""
+        return (await self._ask("node"))[1]
+
     async def touch_domains(self) -> None:
         await self._ask("touch")
+
+    async def list_domains(self) -> frozenset[str]:
+        succeeded, text = await self._ask("list")
+        if not succeeded:
+            raise self._error(text)
+        return frozenset(filter(None, map(str.strip, text.splitlines())))
+
+    def _error(self, text: str) -> Unreachable:
+        return Unreachable(f"virsh: {' '.join(text.split())[-200:]}", where=self._node)
 
     async def versions(self) -> tuple[str, str | None]:
         return virsh_output.parse_versions((await self._ask("versions"))[1])

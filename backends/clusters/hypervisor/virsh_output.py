@@ -30,6 +30,7 @@ def parse_sample(text: str, at_s: float, before: Sample | None) -> Sample:
         total_ns,
         memory_bytes=memory,
         memory_used_bytes=used,
+        cached_bytes=stats.cached(node),
     )
 
 

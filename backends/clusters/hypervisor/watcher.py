@@ -56,11 +56,12 @@ VERSIONS_LATE_AFTER_S = 15.0
 RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
 """Percentages need two samples. The second follows as soon as they are more than noise."""
 MEMORY_EVERY_S = 60.0
-"""How often the node's available memory is read. It is also read when domains come or go, because
-it depends on them."""
+"""How often the node's available memory is read. It is also read after domains have come or gone,
+once there is a sign that they have changed it."""
 _MEMORY_APART_S = 0.5
 _MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{workers.SCRIPT}")
 """Both are needed before the first sample is shown. One command costs less than two."""
+_NODE_WITHIN_S = 10.0
 _EXPLAINED_WITHIN_S = 2.0
 _ALIVE_WITHIN_S = 1.0
 
@@ -112,7 +113,9 @@ class Watcher:
         self._wants_events = wants_events
         self._position = position
         self._wake = asyncio.Event()
-        self._guests_changed = asyncio.Event()
+        self._is_memory_due = asyncio.Event()
+        self._has_other_guests = False
+        """Whether domains have come or gone since the memory was read."""
         self._backoff = Backoff(first_s=1.0, longest_s=8.0)
         self._client: LibvirtClient | VirshClient | None = None
         self._jobs: dict[str, asyncio.Task[Job | None]] = {}
@@ -142,6 +145,18 @@ class Watcher:
             self._wake.set()
             return None
         return asked.result()
+
+    async def list_domains(self) -> frozenset[str] | None:
+        """Ask for the names of the active domains; `None` if libvirt does not answer in time."""
+        if self._client is None or self.view.hypervisor.state is not HypervisorState.UP:
+            return None
+        asked = asyncio.create_task(self._client.list_domains())
+        try:
+            await asyncio.wait({asked}, timeout=LATE_AFTER_S * self._host.pace.factor)
+            has_answer = asked.done() and not asked.cancelled() and asked.exception() is None
+            return asked.result() if has_answer else None
+        finally:
+            await cancel(asked)
 
     def console(self, domain: str, *, read_only: bool) -> AbstractAsyncContextManager[Console]:
         """Open the console of a domain. Raises `Unreachable` if libvirt does not answer now: one
@@ -217,14 +232,17 @@ class Watcher:
                 await cancel(*self._jobs.values())
 
     async def _start_virsh(self, stack: AsyncExitStack) -> VirshClient:
-        checking = asyncio.create_task(self._check_node())
+        starting = VirshClient.start(self._host, self._node, self.wake)
+        limit_s = _NODE_WITHIN_S * self._host.pace.factor
+        client = await stack.enter_async_context(starting)
         try:
-            starting = VirshClient.start(self._host, self._node, self.wake)
-            client = await stack.enter_async_context(starting)
-            await checking
-            return client
-        finally:
-            await cancel(checking)
+            async with asyncio.timeout(limit_s):
+                text = await client.read_node()
+        except TimeoutError:
+            what = f"virt-admin gave no answer within {limit_s:.3g} s"
+            raise TimedOut(what, where=self._node) from None
+        self._take_node(text)
+        return client
 
     async def _open(self, client: LibvirtClient, stack: AsyncExitStack) -> None:
         # On exit, in reverse order: close the connection, cut the socket if libvirt hangs, and
@@ -247,7 +265,9 @@ class Watcher:
             self._wake.clear()
             before, sample = sample, await self._answer(client.sample())
             if before is not None and before.domains.keys() != sample.domains.keys():
-                self._guests_changed.set()
+                self._has_other_guests = True
+            if self._has_other_guests and meminfo.is_outdated(self._memory, sample):
+                self._is_memory_due.set()
             self._backoff.succeeded()
             up = self.view.hypervisor
             if up.state is not HypervisorState.UP:
@@ -267,23 +287,27 @@ class Watcher:
             await self._pause(pause_s)
 
     async def _check_node(self) -> None:
-        """Read the node's memory for the first time. Raises `Unreachable` if too many workers are
-        busy to risk one more call that may hang."""
-        text = (await self._host.run(_MEMORY_AND_WORKERS)).stdout.decode(errors="replace")
+        answer = await self._host.run(_MEMORY_AND_WORKERS, timeout_s=_NODE_WITHIN_S)
+        self._take_node(answer.stdout.decode(errors="replace"))
+
+    def _take_node(self, text: str) -> None:
+        """Take the first reading of the node's memory. Raises `Unreachable` if too many workers
+        are busy to risk one more call that may hang."""
         self._memory = meminfo.parse(text)
         self._spares_workers = True
         workers.check(text, self._node)
         self._spares_workers = False
 
     async def _measure_memory(self) -> None:
-        self._guests_changed.clear()
+        self._is_memory_due.clear()
         pause_s = first_memory_pause_s(self._position)
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
-                    await self._guests_changed.wait()
+                    await self._is_memory_due.wait()
             pause_s = MEMORY_EVERY_S
-            self._guests_changed.clear()
+            self._is_memory_due.clear()
+            self._has_other_guests = False
             with suppress(VmferryError):
                 answer = await self._host.run(meminfo.COMMAND)
                 self._memory = meminfo.parse(answer.stdout.decode(errors="replace"))

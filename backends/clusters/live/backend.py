@@ -199,6 +199,15 @@ class LiveBackend(Backend):
             watcher.wake()
         await self._pacemaker_watcher.read_now()
 
+    async def catch_up(self) -> None:
+        for watcher in self._watchers.values():
+            watcher.wake()
+        await self._pacemaker_watcher.catch_up()
+
+    async def list_domains(self, node: str) -> frozenset[str] | None:
+        watcher = self._watchers.get(node)
+        return None if watcher is None else await watcher.list_domains()
+
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
         predictions: dict[str, Prediction] = {}
         async for some in self.predict_each(vms, nodes):

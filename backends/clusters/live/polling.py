@@ -18,6 +18,9 @@ without them), the shell asks for the version each second instead. It prints a b
 a line after each answer, which takes long on a busy node. When these lines stop, the node no longer
 answers. Everything ends when the shell's stdin ends, so nothing outlives the connection. Bash can
 wait between two looks by itself; any other shell starts a process each time.
+
+Bash also takes questions: at a line on its stdin it asks for the version at once, and prints it
+after that line's text.
 """
 
 from __future__ import annotations
@@ -75,7 +78,16 @@ look() {
   turn=$(((turn + 1) % 12)); unasked=$((unasked + 1))
 }
 if [ -n "$BASH_VERSION" ]; then
-  until look </dev/null; read -r -t 0.33 _; [ $? = 1 ]; do :; done
+  echo '#takes questions'
+  look </dev/null
+  while :; do
+    read -r -t 0.33 question
+    case $? in
+      0) count; ask </dev/null; printf '#answer %s %s\n' "$question" "$version" ;;
+      1) break ;;
+      *) look </dev/null ;;
+    esac
+  done
 else
   while look; do sleep 0.33 >/dev/null 2>&1 || sleep 1 >/dev/null 2>&1; done </dev/null &
   looks=$!
@@ -89,7 +101,16 @@ COMMAND = ("sh", "-c", _BY_BASH, "vmferry-watch", SCRIPT)
 
 
 SIGN_OF_LIFE = "#"
-"""Lines that begin with this only show that the node still answers."""
+"""Lines that begin with this report no change. They show that the node still answers."""
+TAKES_QUESTIONS = "#takes questions"
+
+
+def parse_answer(line: str) -> tuple[str, CibVersion | None]:
+    """Return the question that a line answers, and the version; an empty text for other lines."""
+    match line.split(" ", 2):
+        case ["#answer", question, version]:
+            return question, parse_version(version)
+    return "", None
 
 
 def parse_version(line: str) -> CibVersion | None:

@@ -14,6 +14,7 @@ from backends.aio.race import cancel, first_success, until_one_ends
 from backends.clusters.live import polling
 from backends.clusters.live.fetch import fetch_state
 from backends.clusters.live.members import ask_node_names
+from backends.clusters.live.versions import VersionQuestions
 from backends.clusters.ssh import Host, HostPool
 from backends.model.cluster import LOST, CibVersion, NodeKind
 from backends.model.errors import ClusterStopped, TimedOut, VmferryError
@@ -33,6 +34,8 @@ read first."""
 COALESCE_S = 0.002
 """One change may cause several lines: one read covers those that arrive together. Updates of the
 CIB that follow at once need no wait: the node first has to start several programs for the read."""
+VERSION_WITHIN_S = 1.0
+"""If the watch takes longer to tell the CIB's version, the whole state is read."""
 SHORTEST_PAUSE_S = 0.5
 FAILOVER_S = 10.0
 """How long a request waits for another node to take over."""
@@ -82,6 +85,11 @@ class PacemakerWatcher:
         self._announced_version: CibVersion | None = None
         self._read_at = 0.0
         self._reads = 0
+        self._has_no_read = asyncio.Event()
+        self._questions = VersionQuestions()
+        self._watched: Host | None = None
+        self._is_in_doubt = False
+        """Whether an operation was reported during a read, which may or may not show it."""
         self._is_late = False
 
     async def active_host(self) -> Host:
@@ -142,10 +150,32 @@ class PacemakerWatcher:
             while not await self._accept(host, await self._read(host)):
                 host = await self.active_host()
         except BaseException:
-            if is_due:
+            if is_due or self._is_in_doubt:
                 self._changed.set()
             raise
         self._read_if_outdated()
+
+    async def catch_up(self) -> None:
+        """Read at once, unless the node confirms that the CIB still has the version of the last
+        state. Raises what `read_now` raises."""
+        host = await self.active_host()
+        if self._can_ask and not self._changed.is_set():
+            version = await self._questions.ask(VERSION_WITHIN_S * host.pace.factor)
+            if version is not None and self._reads:  # that read may bring this version
+                await self._has_no_read.wait()
+            is_same = self.reading.proven and version == self.reading.cib.version
+            if version is not None and is_same and self._host is host:
+                return
+        await self.read_now()
+
+    @property
+    def _can_ask(self) -> bool:
+        """Whether the CIB's version tells if the state is current. Fencing is not in the CIB."""
+        if not self._questions.is_open or self._watched is not self._host:
+            return False
+        cluster = self.reading.cluster
+        is_fencing = any(event.status == "pending" for event in cluster.fencing)
+        return not is_fencing and not any(node.unclean for node in cluster.nodes)
 
     async def run(self) -> None:
         """Watch for changes and read them, until cancelled."""
@@ -167,9 +197,11 @@ class PacemakerWatcher:
 
     async def _listen(self, host: Host) -> None:
         self._last_line_at = time.monotonic()
-        async with host.stream(polling.COMMAND) as lines:
+        self._watched, self._questions = host, VersionQuestions()
+        async with host.converse(polling.COMMAND) as (lines, watch):
             await until_one_ends(
                 self._read_lines(host, lines),
+                self._questions.send(watch.write),
                 self._read_if_silent(host),
                 self._read_on_change(host),
                 self._leave_minority(host),
@@ -192,21 +224,30 @@ class PacemakerWatcher:
 
     def _handle_line(self, line: str) -> None:
         if line.startswith(polling.SIGN_OF_LIFE):
-            return
-        version = polling.parse_version(line)
-        if version is None:
-            self._changed.set()
+            if (version := self._questions.take(line)) is None:
+                return
         else:
+            version = polling.parse_version(line)
+        if version is not None:
             self._announced_version = version
             self._read_if_outdated()
+        elif not line and self._reads:
+            self._is_in_doubt = True
+        else:
+            self._changed.set()
 
     def _read_if_outdated(self) -> None:
         """Read again if the watch has reported an unknown version. During a read this waits for its
         result, which may already have that version."""
-        if self._announced_version is None or self._reads:
+        if self._reads:
             return
         version, self._announced_version = self._announced_version, None
-        if version != self.reading.cib.version:
+        is_in_doubt, self._is_in_doubt = self._is_in_doubt, False
+        if version is not None and version != self.reading.cib.version:
+            self._changed.set()
+        elif is_in_doubt and self._can_ask:
+            self._questions.post()
+        elif is_in_doubt:
             self._changed.set()
 
     async def _read_if_silent(self, host: Host) -> None:
@@ -255,10 +296,13 @@ class PacemakerWatcher:
 
     async def _read(self, host: Host) -> PacemakerState:
         self._reads += 1
+        self._has_no_read.clear()
         try:
             return await fetch_state(host, self._agents, self._reading)
         finally:
             self._reads -= 1
+            if not self._reads:
+                self._has_no_read.set()
 
     async def _accept(self, host: Host, reading: PacemakerState) -> bool:
         """Publish the state, or that of a node with quorum if this node has just lost quorum.

@@ -232,6 +232,14 @@ class Host(ABC):
         `CommandFailed` if it failed, `Unreachable` if the connection was lost, and `NotPermitted`
         if sudo refuses.
         """
+        async with self.converse(argv) as (lines, _):
+            yield lines
+
+    @asynccontextmanager
+    async def converse(
+        self, argv: Sequence[str]
+    ) -> AsyncIterator[tuple[AsyncIterator[str], Process]]:
+        """Like `stream`, but also yield the process, so that the caller can write to it."""
         await self.log_in()
         with self._log.record(self.name, self._command(argv, self._sudo)) as record:
             async with self._unlimited(argv) as process:
@@ -253,7 +261,7 @@ class Host(ABC):
 
                 async with aclosing(lines()) as following:
                     try:
-                        yield following
+                        yield following, process
                     finally:
                         reading.cancel()
 

@@ -109,7 +109,7 @@ class ClosingCheck:
         if under_way := self._under_way():
             return under_way
         actions = await self._backend.simulate(())
-        await self._backend.refresh()  # it plans nothing for what has begun meanwhile
+        await self._backend.catch_up()  # it plans nothing for what has begun meanwhile
         planned = (action.resource for action in actions if not action.is_blocked)
         return self._awaited(planned) | self._under_way()
 

@@ -14,7 +14,14 @@ from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Action, Command, Unchecked
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.guests import DOMAINS, PROCESSES, Census, list_guests, take_census
+from backends.operations.core.guests import (
+    DOMAINS,
+    PROCESSES,
+    Census,
+    list_guests,
+    take_census,
+    take_quick_census,
+)
 from backends.pacemaker.xml import truth
 
 Remarks = tuple[tuple[str, ...], tuple[Unchecked, ...]]
@@ -74,7 +81,7 @@ async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str,
     if not any(map(backend.cluster.vm, resources)):
         return {}
     nodes = (n.name for n in backend.cluster.nodes if n.hypervisor.state is HypervisorState.UP)
-    census, cluster = await take_census(backend, nodes), backend.cluster
+    census, cluster = await take_quick_census(backend, nodes), backend.cluster
     return {
         vm.id: describe_sighting(replace(vm, found_on=found_on))
         for vm in cluster.vms

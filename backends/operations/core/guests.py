@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Iterable, Mapping
 
@@ -44,6 +45,17 @@ async def take_census(backend: Backend, nodes: Iterable[str]) -> Census:
             what = f"which guests run on {node}"
             gaps[node] = Unchecked(what, why or "no answer in time", _is_late(facts))
     return Census(domains, gaps)
+
+
+async def take_quick_census(backend: Backend, nodes: Iterable[str]) -> Census:
+    """Ask the open connections to libvirt, and probe only the nodes that do not answer there."""
+    names = [*nodes]
+    answers = dict(zip(names, await asyncio.gather(*map(backend.list_domains, names)), strict=True))
+    told = {node: domains for node, domains in answers.items() if domains is not None}
+    if len(told) == len(answers):
+        return Census(told, {})
+    rest = await take_census(backend, (node for node in names if node not in told))
+    return Census({**told, **rest.domains}, rest.gaps)
 
 
 def _is_late(facts: Facts) -> bool:

@@ -206,7 +206,7 @@ class Run(Sender, frozen=True, kw_only=True):
                 if held := _list_held((*wanted, *guards)):  # a migration would never end then
                     await self.let_migrations_begin(partial(_is_among, held))
                 if wanted:
-                    await self.backend.refresh()  # a migration begins without a new epoch
+                    await self.backend.catch_up()  # a migration begins without a new epoch
                 spent = drop_needed(self.cluster, spent, actions)
                 self._watch(actions)
                 if await self._commit(baseline, is_valid, wanted, guards, spent, stage):
@@ -375,7 +375,7 @@ class Run(Sender, frozen=True, kw_only=True):
                     require_progress(self.cluster)
             if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
                 raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
-            await self.backend.refresh()
+            await self.backend.catch_up()
             if expects_migration(self.cluster, self.life.run):
                 await self.until(
                     lambda now: not expects_migration(now, self.life.run),

@@ -191,7 +191,7 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
                 for each in (await backend.simulate(()) if vms else ())
             )
             if not is_due or time.monotonic() > idle_since + stretch(BEGINS_WITHIN_S):
-                await backend.refresh()
+                await backend.catch_up()
                 if has_no_migration(backend.cluster):
                     return
 

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 
+from backends.clusters.hypervisor import meminfo
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.hypervisor.virsh import VirshClient
@@ -34,6 +35,9 @@ async def test_samples_versions_and_events(settled_lab):
         before, sample, after = await library.sample(), await virsh.sample(), await library.sample()
         assert "web1" in sample.domains and sizes(sample) == sizes(after)
         assert sample.cpu_busy_ns >= before.cpu_busy_ns
+        assert await virsh.list_domains() == await library.list_domains() == {*sample.domains}
+        assert meminfo.parse(node := await virsh.read_node()) and "freeWorkers" in node
+        assert None not in (sample.cached_bytes, after.cached_bytes)
         assert await virsh.versions() == await library.versions()
         assert await virsh.job("web1") is None and await virsh.job("no; such") is None
         while not changed.is_set():

@@ -17,8 +17,8 @@ QUESTIONS = ("refresh", "predict", "simulate_states", "examine")
 @pytest.mark.parametrize(
     ("propose", "arguments", "most"),
     [
-        (propose_move, (["web1"], "bravo"), (11, 1, 2, 4, 2)),
-        (propose_evacuation, ("charlie",), (23, 4, 6, 9, 7)),
+        (propose_move, (["web1"], "bravo"), (4, 1, 2, 4, 2)),
+        (propose_evacuation, ("charlie",), (10, 4, 6, 9, 7)),
     ],
 )
 async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arguments, most):
@@ -32,6 +32,7 @@ async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arg
 
         setattr(backend, name, counted)
 
+    backend.catch_up = backend.refresh  # not counted: a live cluster reads only after a change
     for name in QUESTIONS:
         count(name, getattr(backend, name))
     await confirm_and_run(proposal)

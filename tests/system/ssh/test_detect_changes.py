@@ -199,6 +199,33 @@ def listeners(backend: LiveBackend) -> int:
     return sum("vmferry-watch" in sent.command for sent in backend.commands.sent)
 
 
+def reads(backend: LiveBackend) -> int:
+    return sum("vmferry-read" in sent.command for sent in backend.commands.sent)
+
+
+async def until_catching_up_needs_no_read(backend: LiveBackend) -> None:
+    async with asyncio.timeout(60):
+        before = None
+        while before != (before := reads(backend)):
+            await backend.catch_up()
+
+
+@pytest.mark.usefixtures("silent_daemon")
+async def test_catching_up_reads_the_state_only_after_a_change(site: Site, alpha: Server) -> None:
+    """Neither an event nor a counter tells of these changes."""
+    happens(site, 1, standby=False)
+    cluster(site, "exec sleep 1000")
+    version = f"printf '{VERSION}\\n' $updates"
+    whole = f"cat <<E\n{CIB}\nE"
+    site.program("cibadmin", f'. {site.home}/state; [ -z "$2" ] || exec {version}\n{whole}')
+    async with LiveBackend(["alpha"], Login(ssh_config=site.config)) as backend:
+        for updates, state in enumerate((NodeState.STANDBY, NodeState.ONLINE) * 2, start=2):
+            await until_catching_up_needs_no_read(backend)
+            happens(site, updates, standby=state is NodeState.STANDBY)
+            await backend.catch_up()
+            assert backend.cluster.nodes[0].state is state
+
+
 @pytest.mark.usefixtures("silent_daemon")
 def test_a_change_that_no_counter_tells_is_told_within_four_seconds(site: Site) -> None:
     """Counted in beats of a second, of which there is one whenever three looks were taken."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import subprocess
 
+import pytest
+
 from backends.clusters.hypervisor import meminfo, stats
 from backends.clusters.hypervisor.stats import Sample
 
@@ -36,6 +38,17 @@ def test_the_shared_memory_of_guests_is_not_free() -> None:
 def test_what_is_available_is_not_guessed() -> None:
     assert meminfo.parse("MemTotal: 5 kB\nMemFree: 3 kB\n") is None
     assert meminfo.corrected(told_by_libvirt(), None).memory_used_bytes is None
+
+
+@pytest.mark.parametrize(
+    ("pool", "cached_gib", "is_outdated"),
+    [(0, 40, False), (0, 38, True), (0, 42, True), (512, 40, True)],
+)
+def test_a_guest_matters_only_with_shared_memory_or_huge_pages(pool, cached_gib, is_outdated):
+    """A pool counts even if none of its pages is free."""
+    text = MEMINFO.partition("/sys")[0] + f"/sys/kernel/mm/hugepages/x/nr_hugepages:{pool}\n"
+    sample = Sample(0.0, {}, cached_bytes=cached_gib * GiB)
+    assert meminfo.is_outdated(meminfo.parse(text), sample) is is_outdated
 
 
 def test_this_machine_answers() -> None:
