@@ -280,7 +280,8 @@ class Watcher:
             elif not listening and self._wants_events():
                 await self._answer(client.listen())
                 listening = True
-            every_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
+            may_rest = self._is_brief or is_calm(before, sample)  # a query shows no changing loads
+            every_s = CALM_EVERY_S if may_rest else SAMPLE_EVERY_S
             pause_s = until_next_sample_s(time.monotonic(), every_s, self._position)
             if sample.lacks_rates:
                 pause_s = max(0.0, sample.at_s + RATES_AFTER_S - time.monotonic())
