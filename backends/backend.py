@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Self
 
 from backends.aio.latest import Latest
 from backends.aio.limits import stretch
+from backends.aio.race import cancel
 from backends.analysis.hosts import find_slow_nodes
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
@@ -47,7 +48,7 @@ from backends.writer import CommandResult as CommandResult
 from backends.writer import Writer
 
 if TYPE_CHECKING:
-    from backends.model.audit import Loss, PlannedMoves
+    from backends.model.audit import Loss, PlannedMoves, Responses
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
     from backends.model.prompts import Ask
@@ -184,6 +185,10 @@ class Backend(ABC):
         Raises what `predict` raises.
         """
 
+    async def simulate_each(self, changes: Sequence[Sequence[Command]]) -> list[tuple[Action, ...]]:
+        """Like `simulate`, for each of these changes as if it were the only one."""
+        return [await self.simulate(commands) for commands in changes]
+
     async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
         """The transitions in every state that these steps lead through, without the actions that
         the cluster takes anyway. The cluster comes to rest after each step.
@@ -209,6 +214,17 @@ class Backend(ABC):
         Raises what `predict` raises, and `Refused` if this backend shows the past.
         """
         raise Refused("only the present cluster can be audited")
+
+    async def compare_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves
+    ) -> tuple[Responses, Responses]:
+        """The answers of `simulate_losses` without and with these moves. Raises what that does."""
+        tasks = [asyncio.create_task(self.simulate_losses(losses, p)) for p in (None, planned)]
+        try:
+            before, after = await asyncio.gather(*tasks)
+        finally:
+            await cancel(*tasks)
+        return before, after
 
     @abstractmethod
     async def scores(self, vm: str) -> Mapping[str, int]:

@@ -32,25 +32,27 @@ async def audit_moves(
     same plan. It keeps the nodes busy, so the time limit counts from its end.
     """
     # Imported here, so that the board appears before all this is loaded.
-    from backends.audit.run import audit
+    from backends.audit.run import audit, audit_before_and_after
 
-    async def audit_present() -> Audit:
-        return before or await audit(backend)
+    async def audit_both() -> tuple[Audit, Audit]:
+        if before is None:
+            return await audit_before_and_after(backend, planned)
+        return before, await audit(backend, planned=planned)
 
     if not planned.commands:
         return AuditChange()
     nodes = (node.name for node in backend.cluster.nodes)
     emptied = [node for node in nodes if standby(node, on=True) in planned.commands]
-    after = asyncio.create_task(audit(backend, planned=planned))
-    present = asyncio.create_task(audit_present())
+    auditing = asyncio.create_task(audit_both())
     try:
         if beside is not None:
             await asyncio.wait([beside])
         async with asyncio.timeout(limit_s := backend.limit_s(WITHIN_S)):
-            return audit_change(await present, await after, backend.cluster.taken_at, when, emptied)
+            present, after = await auditing
+            return audit_change(present, after, backend.cluster.taken_at, when, emptied)
     except TimeoutError:
         return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
     except VmferryError as error:
         return AuditChange((with_reason(_NOT_KNOWN, error.what),))
     finally:
-        await cancel(present, after)
+        await cancel(auditing)

@@ -25,6 +25,7 @@ from backends.model.audit import (
     Loss,
     LossReport,
     PlannedMoves,
+    Responses,
     VMFate,
 )
 from backends.model.cluster import Cluster, NodeKind, NodeState
@@ -52,6 +53,21 @@ async def audit(
     """
     cluster = await backend.settled()
     cluster, answer = await ask_scheduler(backend, cluster, pairs=pairs, planned=planned)
+    return _complete(cluster, answer, report)
+
+
+async def audit_before_and_after(backend: Backend, planned: PlannedMoves) -> tuple[Audit, Audit]:
+    """Like `audit` without and with these moves, but the nodes are asked only once."""
+    cluster = await backend.settled()
+    survey = await _survey(backend, cluster)
+    losses = _losses(survey, 1)
+    now, then = await backend.compare_losses(losses, planned) if losses else ({}, {})
+    _, before = await _judge(backend, cluster, survey, losses, now, None)
+    moved, after = await _judge(backend, cluster, survey, losses, then, planned)
+    return _complete(cluster, before, None), _complete(moved, after, None)
+
+
+def _complete(cluster: Cluster, answer: Audit, report: Report | None) -> Audit:
     return with_memory(cluster, with_findings(cluster, answer, report))
 
 
@@ -59,15 +75,31 @@ async def ask_scheduler(
     backend: Backend, cluster: Cluster, *, pairs: bool = False, planned: PlannedMoves | None = None
 ) -> tuple[Cluster, Audit]:
     """Like `audit`, without memory and storage. Also returns the cluster in which nodes fail."""
+    survey = await _survey(backend, cluster)
+    losses = _losses(survey, 2 if pairs else 1)
+    responses = await backend.simulate_losses(losses, planned) if losses else {}
+    return await _judge(backend, cluster, survey, losses, responses, planned)
+
+
+async def _survey(backend: Backend, cluster: Cluster) -> Survey:
     if (stale := cluster.stale_pacemaker()) is not None:
         raise Refused(with_reason("the cluster state is outdated", stale.reason))
-    survey = await survey_nodes(backend, cluster)
-    losses, doubts = _losses(survey, 2 if pairs else 1), survey.doubts
+    return await survey_nodes(backend, cluster)
+
+
+async def _judge(
+    backend: Backend,
+    cluster: Cluster,
+    survey: Survey,
+    losses: Sequence[Loss],
+    responses: Responses,
+    planned: PlannedMoves | None,
+) -> tuple[Cluster, Audit]:
+    doubts = survey.doubts
     outage = "the cluster has no quorum" if cluster.quorum is False else None
     if not losses:
         doubts = (*doubts, "what a failure would do: fewer than two nodes are up")
         return cluster, Audit((), doubts, outage=outage)
-    responses = await backend.simulate_losses(losses, planned)
     cib = await (backend.general_configuration() if planned is None else backend.configuration())
     first = responses.get(NO_LOSS, ())
     anyway: Sequence[Action] = ()

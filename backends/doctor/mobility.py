@@ -37,12 +37,16 @@ class Standbys(Struct, frozen=True):
 
 async def predict_standbys(backend: Backend) -> Standbys:
     """Raises what `Backend.simulate` raises."""
-    cluster, actions = backend.cluster, {}
-    anyway = {action.what for action in await backend.simulate(())}
-    for node in cluster.nodes:
-        if node.can_host and any(vm.node == node.name for vm in cluster.vms):
-            predicted = await backend.simulate([commands.standby(node.name, on=True)])
-            actions[node.name] = [action for action in predicted if action.what not in anyway]
+    cluster = backend.cluster
+    hosts = {vm.node for vm in cluster.vms}
+    nodes = [node.name for node in cluster.nodes if node.can_host and node.name in hosts]
+    standbys = ([commands.standby(node, on=True)] for node in nodes)
+    pending, *predicted = await backend.simulate_each([(), *standbys])
+    anyway = {action.what for action in pending}
+    actions = {
+        node: [action for action in some if action.what not in anyway]
+        for node, some in zip(nodes, predicted, strict=True)
+    }
     return Standbys(cluster.version, actions)
 
 

@@ -9,7 +9,7 @@ from functools import cached_property
 
 from msgspec import Struct, field
 
-from backends.model.plan import Command
+from backends.model.plan import Action, Command
 from backends.model.text import all_of
 
 
@@ -24,6 +24,10 @@ class Loss(Struct, frozen=True):
 
 
 NO_LOSS = Loss(())
+
+
+Responses = Mapping[Loss, tuple[Action, ...]]
+"""What the scheduler would do after each loss."""
 
 
 class PlannedMoves(Struct, frozen=True):

@@ -66,6 +66,9 @@ class PaperBackend(LiveBackend):
         self._states.close()
         await self.node.close()
 
+    def forget_answers(self) -> None:
+        vars(self).pop("_questions", None)
+
     @cached_property
     def _questions(self) -> Queries:
         async def active_host() -> LocalHost:
@@ -99,6 +102,7 @@ async def _verdicts(
     async with PaperBackend(cib) as backend:
         for _ in range(ROUNDS):
             singles.append(_single_s(cib))
+            backend.forget_answers()
             started = time.monotonic()
             backend.node.printed_bytes, came = 0, []
             async for _some in backend.preview_each([vms(1)[0]], nodes(node_count)[1:]):

@@ -31,6 +31,7 @@ def preview_s(ssh_config: Path) -> float:
             await backend.settled()
             took = []
             for _ in range(ROUNDS):
+                vars(backend).pop("_questions", None)  # with the answers that it remembers
                 started = time.monotonic()
                 await backend.preview(["web1"])
                 took.append(time.monotonic() - started)

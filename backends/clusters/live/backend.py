@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from backends.clusters.live.queries import Queries
     from backends.clusters.live.state import PacemakerState
     from backends.history.remote import NodeHistory
-    from backends.model.audit import Loss, PlannedMoves
+    from backends.model.audit import Loss, PlannedMoves, Responses
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
     from backends.model.prompts import Ask
@@ -231,6 +231,10 @@ class LiveBackend(Backend):
         self._require_supported()
         return await self._questions.simulate(commands)
 
+    async def simulate_each(self, changes: Sequence[Sequence[Command]]) -> list[tuple[Action, ...]]:
+        self._require_supported()
+        return await self._questions.simulate_each(changes)
+
     def _require_supported(self) -> None:
         if (reason := why_unsupported(self.cluster)) is not None:
             raise Refused(reason, fix="update Pacemaker on the nodes")
@@ -249,6 +253,13 @@ class LiveBackend(Backend):
     ) -> Mapping[Loss, tuple[Action, ...]]:
         self._require_supported()
         return await self._questions.simulate_losses(losses, planned)
+
+    async def compare_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves
+    ) -> tuple[Responses, Responses]:
+        self._require_supported()
+        both = await self._questions.compare_losses(losses, planned)
+        return both or await super().compare_losses(losses, planned)
 
     async def scores(self, vm: str) -> Mapping[str, int]:
         return await self._questions.scores(vm)

@@ -18,10 +18,11 @@ from backends.clusters.live.transitions import simulate_states
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
 from backends.doctor import script as doctor_round
-from backends.model.audit import Loss, PlannedMoves
+from backends.model.audit import Loss, PlannedMoves, Responses
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError, is_denial
 from backends.model.findings import NOT_ASKED, Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
+from backends.model.replace import replace
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
 from backends.pacemaker.scheduler import losses as simulate_losses
 from backends.pacemaker.scheduler import moves
@@ -67,9 +68,27 @@ class _Answers:
             return await _ask_scheduler(host, argv, stdin)
         async with self._asking[key]:
             answer = self._known.get(key) or await _ask_scheduler(host, argv, stdin)
-            if answer.stdout.rstrip().endswith((b"#vmferry 0", b"</cib>")):
-                self._known[key] = answer
+            self._keep(key, answer)
             return answer
+
+    async def ask_together(
+        self, host: Host, requests: Sequence[tuple[Sequence[str], bytes]]
+    ) -> list[CommandResult]:
+        """Answer small requests of `commands_request` in one command. Each answer is kept as if it
+        had been asked for alone."""
+        joint = await self.ask(host, *moves.joint_request([cib for _, cib in requests]))
+        answers = [replace(joint, stdout=part) for part in moves.split_answer(joint.stdout)]
+        if len(answers) != len(requests):
+            raise BadAnswer("crm_simulate returned fewer results than requested")
+        for request, answer in zip(requests, answers, strict=True):
+            if (key := _identify(*request)) is not None:
+                self._keep(key, answer)
+        return answers
+
+    def _keep(self, key: bytes, answer: CommandResult) -> None:
+        is_whole = moves.has_succeeded(answer.stdout) or answer.stdout.rstrip().endswith(b"</cib>")
+        if is_whole and answer.exit_status == 0:
+            self._known[key] = answer
 
 
 def _identify(argv: Sequence[str], stdin: bytes) -> bytes | None:
@@ -110,6 +129,9 @@ class Queries:
             return
         cib = await run_in_thread(without_empty_probes, cib)
         question = await run_in_thread(moves.moves_question, cib, vms, kept)
+        if moves.is_little_work(cib, runs=2 * len(rest)):
+            yield await self._predict_alone(question, rest, host, host)
+            return
 
         def ask(by: Host, some: Sequence[str]) -> asyncio.Task[Mapping[str, Prediction]]:
             return asyncio.create_task(self._predict_alone(question, some, by, host))
@@ -138,7 +160,7 @@ class Queries:
         request = await run_in_thread(moves_together, cib, vms, nodes, kept)
         if request is None:
             return {}
-        answer = await _ask_scheduler(host, request.argv, request.stdin)
+        answer = await self._recall().ask(host, request.argv, request.stdin)
         try:
             return await run_in_thread(request.parse, answer.stdout, answer.stderr)
         except (BadAnswer, CommandFailed):
@@ -158,7 +180,7 @@ class Queries:
             request = await run_in_thread(moves_together, cib, some, nodes, kept)
             if not isinstance(request, MovesTogether):
                 continue
-            answer = await _ask_scheduler(host, request.argv, request.stdin)
+            answer = await self._recall().ask(host, request.argv, request.stdin)
             with suppress(BadAnswer, CommandFailed):
                 found |= await run_in_thread(request.parse_separately, answer.stdout, answer.stderr)
         return {vm: answers for vm, answers in found.items() if len(answers) == len(nodes)}
@@ -182,7 +204,7 @@ class Queries:
     ) -> Mapping[str, Prediction]:
         argv, stdin = question.about(nodes)
         try:
-            answer = await _ask_scheduler(host, argv, stdin)
+            answer = await self._recall().ask(host, argv, stdin)
             return await run_in_thread(question.parse, answer.stdout, answer.stderr, nodes)
         except VmferryError:
             if host is queried:
@@ -197,6 +219,19 @@ class Queries:
         return await run_in_thread(
             moves.parse_single, answer.stdout, answer.stderr, answer.exit_status
         )
+
+    async def simulate_each(self, changes: Sequence[Sequence[Command]]) -> list[tuple[Action, ...]]:
+        host = await self._pacemaker_watcher.active_host()
+        answers = self._recall()
+        if len(changes) < 2 or not moves.is_little_work(answers.cib, runs=len(changes)):
+            return [await self.simulate(commands) for commands in changes]
+        requests = await run_in_thread(
+            lambda: [moves.commands_request(answers.cib, commands) for commands in changes]
+        )
+        return [
+            moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
+            for answer in await answers.ask_together(host, requests)
+        ]
 
     async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
         host = await self._pacemaker_watcher.active_host()
@@ -224,6 +259,8 @@ class Queries:
         cib = await run_in_thread(
             simulate_losses.prepare, self._pacemaker_watcher.reading.cib_text, planned
         )
+        if moves.is_little_work(cib, runs=len(losses) + 2 * bool(planned)):
+            return await _ask_about_losses(queried, cib, losses, planned=bool(planned))
         tasks = [
             asyncio.create_task(
                 self._simulate_losses(cib, share, by, queried, planned=bool(planned))
@@ -235,6 +272,20 @@ class Queries:
         finally:
             await cancel(*tasks)
         return {loss: actions for answer in answers for loss, actions in answer.items()}
+
+    async def compare_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves
+    ) -> tuple[Responses, Responses] | None:
+        """`None` if that is too much work for one command."""
+        host = await self._pacemaker_watcher.active_host()
+        cib = self._pacemaker_watcher.reading.cib_text
+        if not moves.is_little_work(cib, runs=2 * len(losses) + 2):
+            return None
+        present = await run_in_thread(simulate_losses.prepare, cib)
+        moved = await run_in_thread(simulate_losses.prepare, cib, planned)
+        argv = simulate_losses.argv(losses, planned=True, present=present)
+        answer = await _ask_scheduler(host, argv, present + moved)
+        return await run_in_thread(simulate_losses.parse_both, answer.stdout, answer.stderr, losses)
 
     async def _simulate_losses(
         self, cib: bytes, losses: Sequence[Loss], host: Host, queried: Host, *, planned: bool

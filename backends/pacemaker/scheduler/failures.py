@@ -6,29 +6,16 @@ from collections.abc import Sequence
 
 from backends.model.errors import BadAnswer
 from backends.model.plan import Action, Command, FailedOperation
-from backends.pacemaker.scheduler.moves import (
-    PRINT_ALL,
-    SIMULATE_SEVERAL,
-    commands_request,
-    parse_runs,
-)
+from backends.pacemaker.scheduler.moves import commands_request, parse_runs, script_with_jobs
 
-_SCRIPT = (
-    SIMULATE_SEVERAL
-    + r"""
+_SCRIPT = script_with_jobs(r"""
 cat >"$dir/cib" || exit
-fail() {
-  crm_simulate -p -S -F "$2=1" -O "$dir/$1.after" <"$dir/cib" >/dev/null
-  simulate -R <"$dir/$1.after"
+job() {
+  crm_simulate -p -S -F "$1=1" -O "$dir/$begun.after" <"$dir/cib" >/dev/null
+  simulate -R <"$dir/$begun.after"
 }
-for operation; do
-  begun=$((begun + 1))
-  fail "$begun" "$operation" >"$dir/$begun" &
-  [ $((begun % at_once)) != 0 ] || wait
-done
-"""
-    + PRINT_ALL
-)
+for operation; do begin "$operation"; done
+""")
 """For a POSIX shell. Each argument is an operation that fails, in the form of `crm_simulate
 --op-fail`. The first run ends with the failure, and the second one shows the response to it."""
 

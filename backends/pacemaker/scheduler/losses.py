@@ -21,36 +21,32 @@ from backends.model.plan import Action
 from backends.pacemaker import xml
 from backends.pacemaker.scheduler.moves import (
     MOVE_ID,
-    PRINT_ALL,
-    SIMULATE_SEVERAL,
     at_constraints,
     commands_request,
     move_constraints,
     parse_runs,
+    script_with_jobs,
+    split_answer,
 )
 
 _NAME = "vmferry-node"
 """An attribute of each `node_state` with its name in hexadecimal, which means nothing to sed."""
 
-_SCRIPT = (
-    SIMULATE_SEVERAL
-    + r"""
+_SCRIPT = script_with_jobs(r"""
+moves=$1 size=$2; shift 2
+[ -z "$size" ] || head -c "$size" >"$dir/present" || exit
 cat >"$dir/cib" || exit
-if [ -n "$1" ]; then
+if [ -n "$moves" ]; then
   simulate -S -O "$dir/moved" <"$dir/cib"
-  grep -v -F "$1" "$dir/moved" | simulate -S -O "$dir/cib"
+  grep -v -F "$moves" "$dir/moved" | crm_simulate -p -S -O "$dir/cib" --output-as=xml; ended
 fi
-shift
-for edit; do
-  begun=$((begun + 1))
-  LC_ALL=C sed -e "$edit" "$dir/cib" | simulate -R >"$dir/$begun" &
-  [ $((begun % at_once)) != 0 ] || wait
-done
-"""
-    + PRINT_ALL
-)
-"""For a POSIX shell. The first argument identifies the constraints of planned moves, or is empty.
-Each other one is a script for sed that writes one loss into the CIB."""
+job() { LC_ALL=C sed -e "$1" "$dir/$2" | crm_simulate -p -R --output-as=xml; ended; }
+for edit; do begin "$edit" cib; done
+[ -z "$size" ] || for edit; do begin "$edit" present; done
+""")
+"""For a POSIX shell. The first argument identifies the constraints of planned moves, and the second
+is the size of a CIB without them that comes first; both may be empty. Each other one is a script
+for sed that writes one loss into a CIB."""
 
 
 def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
@@ -66,10 +62,14 @@ def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
     return head + move_constraints(planned.places.items()) + tail
 
 
-def argv(losses: Sequence[Loss], *, planned: bool = False) -> tuple[str, ...]:
-    """The command, which reads the prepared CIB from stdin."""
+def argv(
+    losses: Sequence[Loss], *, planned: bool = False, present: bytes | None = None
+) -> tuple[str, ...]:
+    """The command, which reads the prepared CIB from stdin. `present`: one that was prepared
+    without the planned moves, and precedes it there."""
     moves = f'id="{MOVE_ID}' if planned else ""
-    return ("sh", "-c", _SCRIPT, "vmferry", moves, *map(_edit, losses))
+    size = "" if present is None else str(len(present))
+    return ("sh", "-c", _SCRIPT, "vmferry", moves, size, *map(_edit, losses))
 
 
 def _edit(loss: Loss) -> str:
@@ -89,3 +89,12 @@ def parse(
         raise BadAnswer("crm_simulate did not return a result for every node loss")
     first = {NO_LOSS: responses.pop(0) + responses.pop(0)} if planned else {}
     return first | dict(zip(losses, responses, strict=True))
+
+
+def parse_both(
+    answer: bytes, stderr: bytes, losses: Sequence[Loss]
+) -> tuple[dict[Loss, tuple[Action, ...]], dict[Loss, tuple[Action, ...]]]:
+    """Like `parse`, for a command with `present`: the responses before and after the moves."""
+    parts, count = split_answer(answer), len(losses) + 2
+    after = parse(b"".join(parts[:count]), stderr, losses, planned=True)
+    return parse(b"".join(parts[count:]), stderr, losses), after

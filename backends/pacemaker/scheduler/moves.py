@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import pairwise
 
 from lxml import etree
 from msgspec import Struct
@@ -31,72 +32,80 @@ MOVE_ID = "vmferry-move-"
 """The ids of the constraints do not contain the VM's name. crm_simulate may write such names back
 in a different form, and then the line could not be found again."""
 
-SIMULATE = r"""
-simulate() {
-  { crm_simulate -p "$@" --output-as=xml; printf '\n#vmferry %s\n' $?; } |
-    LC_ALL=C sed -e '/^  <cluster_status>/,/^  <\/cluster_status>/{/^#vmferry/!d;}' \
-      -e '/^  <revised_cluster_status>/,/^  <\/revised_cluster_status>/{/^#vmferry/!d;}'
+_FUNCTIONS = r"""
+CIB_shadow_dir=${TMPDIR:-/tmp}; export CIB_shadow_dir
+ended() { printf '\n#vmferry %s\n' $?; }
+simulate() { crm_simulate -p "$@" --output-as=xml; ended; }
+"""
+_FILTER = r"""LC_ALL=C sed -e '/^  <cluster_status>/,/^  <\/cluster_status>/{/^#vmferry/!d;}' \
+  -e '/^  <revised_cluster_status>/,/^  <\/revised_cluster_status>/{/^#vmferry/!d;}'
+"""
+_BEGIN = r"""
+at_once=2 begun=0
+{ read -r cores </sys/devices/system/cpu/online; } 2>/dev/null
+case $cores in 0 | 0-[12]) at_once=1 ;; esac
+begin() {
+  begun=$((begun + 1))
+  if [ "$at_once" = 1 ]; then job "$@"; return; fi
+  job "$@" >"$dir/$begun" &
+  [ $((begun % at_once)) != 0 ] || wait
 }
 """
-"""Runs crm_simulate, and prints its answer and exit status without the state of the whole cluster.
-That state would be almost all of the answer, and nothing here reads it."""
-
-SIMULATE_SEVERAL = (
-    SIMULATE
-    + TEMPORARY_DIRECTORY
-    + r"""
-at_once=2; [ "$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 4)" -ge 4 ] || at_once=1
-CIB_shadow_dir=${TMPDIR:-/tmp}; export CIB_shadow_dir
-begun=0
-"""
-)
-"""The beginning of a script with several simulations. Each one runs in the background, counts in
-`$begun`, and writes to `$dir/$begun`; the script waits after each `$at_once`. A scheduler keeps one
-core busy: at most two run at a time, and never on more than half of the node's cores, unless it has
-only one."""
-
-PRINT_ALL = r"""
+_PRINT_ALL = r"""
 wait
-shown=0
-while [ "$shown" -lt "$begun" ]; do
-  shown=$((shown + 1)); cat "$dir/$shown"
-done
+set --
+while [ "$at_once" != 1 ] && [ $# -lt "$begun" ]; do set -- "$@" "$dir/$(($# + 1))"; done
+[ $# = 0 ] || cat "$@"
 """
-"""The end of such a script: the answers in order."""
 
-SCRIPT = (
-    SIMULATE_SEVERAL
-    + r"""
+
+def script(body: str) -> str:
+    """A script for a POSIX shell, whose body may call `simulate`. That runs crm_simulate, and
+    prints its answer and exit status. In a pipe it would cost a subshell, so there the body runs
+    crm_simulate itself, and then `ended`.
+
+    The state of the whole cluster is left out. It would be almost all of the answer, and nothing
+    here reads it.
+    """
+    return f"{_FUNCTIONS}{{{body}}} | {_FILTER}"
+
+
+def script_with_jobs(body: str) -> str:
+    """Like `script`, with a temporary `$dir`. The body defines a function `job`, and `begin`
+    calls that with its arguments, and with its number in `$begun`. The answers come in order.
+
+    A scheduler keeps one core busy: at most two jobs run at a time, and never on more than half of
+    the node's cores, unless it has only one.
+    """
+    return TEMPORARY_DIRECTORY + script(_BEGIN + body + _PRINT_ALL)
+
+
+SCRIPT = script_with_jobs(r"""
 head=$(head -c "$1"); tail=$(head -c "$2"); constraint=$3; runs=$4; shift 4
-target() {
+job() {
   if [ "$runs" = 1 ]; then
-    printf '%s%s%s' "$head" "$2" "$tail" | simulate -R
+    printf '%s%s%s' "$head" "$1" "$tail" | crm_simulate -p -R --output-as=xml; ended
     return
   fi
-  printf '%s%s%s' "$head" "$2" "$tail" |
-    simulate -S -O "$dir/$1.after"
-  grep -v -F "$constraint" "$dir/$1.after" | simulate -R
+  after=$dir/$begun.after
+  printf '%s%s%s' "$head" "$1" "$tail" | crm_simulate -p -S -O "$after" --output-as=xml; ended
+  grep -v -F "$constraint" "$after" | crm_simulate -p -R --output-as=xml; ended
 }
-for size; do
-  constraints=$(head -c "$size"); begun=$((begun + 1))
-  target "$begun" "$constraints" >"$dir/$begun" &
-  [ $((begun % at_once)) != 0 ] || wait
-done
-"""
-    + PRINT_ALL
-)
-"""For a POSIX shell. Its arguments are the sizes in bytes of the CIB's parts before and after the
-constraints, the text that identifies a constraint, how often to simulate for each target, and the
-size of each target's constraints. crm_simulate reads back the file that it has saved, so a pipe
-does not work."""
+for size; do begin "$(head -c "$size")"; done
+""")
+"""Its arguments are the sizes in bytes of the CIB's parts before and after the constraints, the
+text that identifies a constraint, how often to simulate for each target, and the size of each
+target's constraints. crm_simulate reads back the file that it has saved, so a pipe does not
+work."""
 
-_SINGLE = (
-    SIMULATE
-    + r"""
-CIB_shadow_dir=${TMPDIR:-/tmp}; export CIB_shadow_dir
-simulate -R
-"""
-)
+_SINGLE = script(" simulate -R; ")
+_EACH = script(r"""
+for size; do head -c "$size" | crm_simulate -p -R --output-as=xml; ended; done
+""")
+"""Its arguments are the sizes in bytes of several CIBs."""
+
+LITTLE_WORK_S = 0.6
+"""Up to this, simulations go into one command. More commands would gain less than they cost."""
 
 _SECTION = re.compile(rb"^#vmferry (\d+)\n", re.MULTILINE)
 
@@ -107,6 +116,12 @@ def time_limit_s(stdin: bytes) -> float:
     """How long to wait for an answer. For each megabyte of a CIB, the scheduler works for a quarter
     of a second on an idle core (2.1.5)."""
     return 60.0 + 2.0 * (len(stdin) // 1_000_000)
+
+
+def is_little_work(cib: bytes, runs: int) -> bool:
+    """Whether this many runs over a CIB of this size belong in one command. Each takes 40 ms to
+    start, beside the work that `time_limit_s` names."""
+    return runs * (0.04 + len(cib) / 4_000_000) <= LITTLE_WORK_S
 
 
 class MovesQuestion(Struct, frozen=True):
@@ -172,6 +187,8 @@ def request(
     """The command and its stdin. `targets`: for each simulation, the VMs with the node to which
     each is to move. `runs`: 2 to simulate also what happens once their constraints are removed."""
     wanted = [move_constraints(moves) for moves in targets]
+    if len(wanted) == runs == 1:
+        return ("sh", "-c", _SINGLE, "vmferry"), head + wanted[0] + tail
     sizes = (str(len(part)) for part in (head, tail))
     argv = ("sh", "-c", SCRIPT, "vmferry", *sizes, f'id="{MOVE_ID}', str(runs))
     return (*argv, *(str(len(each)) for each in wanted)), head + tail + b"".join(wanted)
@@ -202,6 +219,22 @@ def commands_request(cib: bytes, commands: Sequence[Command]) -> tuple[tuple[str
         raise BadAnswer(str(error)) from error
     make_readable_again(root, cib)
     return ("sh", "-c", _SINGLE, "vmferry"), etree.tostring(root)
+
+
+def joint_request(cibs: Sequence[bytes]) -> tuple[tuple[str, ...], bytes]:
+    """The command and its stdin for the CIBs of several `commands_request`."""
+    return ("sh", "-c", _EACH, "vmferry", *(str(len(cib)) for cib in cibs)), b"".join(cibs)
+
+
+def split_answer(answer: bytes) -> list[bytes]:
+    """The part of each run, as if it had been the only one."""
+    ends = [end.end() for end in _SECTION.finditer(answer)]
+    return [answer[start:end] for start, end in pairwise([0, *ends])]
+
+
+def has_succeeded(answer: bytes) -> bool:
+    """Whether each run has, and the answer ends with one."""
+    return answer.endswith(b"#vmferry 0\n") and not any(status for _, status in _sections(answer))
 
 
 def parse_single(answer: bytes, stderr: bytes, status: int | None) -> tuple[Action, ...]:

@@ -16,13 +16,9 @@ from backends.pacemaker.scheduler import moves
 from backends.pacemaker.scheduler.excerpt import excerpt
 from backends.pacemaker.xml import parse
 
-_SCRIPT = (
-    moves.SIMULATE
-    + r"""
-CIB_shadow_dir=${TMPDIR:-/tmp}; export CIB_shadow_dir
+_SCRIPT = moves.script(r"""
 simulate -R -s | LC_ALL=C sed "/<node_weight /{/ id=\"$1/!d;}"
-"""
-)
+""")
 """Prints the scores of one resource only: those of all are megabytes in a large cluster. Its
 argument is the beginning of the resource's name."""
 

@@ -6,9 +6,13 @@ from collections import Counter
 
 import pytest
 
+from backends.audit.impact import audit_moves
+from backends.model.audit import PlannedMoves
+from backends.model.commands import move
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.move.proposal import propose_move
+from backends.pacemaker.quorum import QUORUM
 from support.workflow_helpers import confirm_and_run, written
 
 QUESTIONS = ("refresh", "predict", "simulate_states", "examine")
@@ -38,3 +42,15 @@ async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arg
     await confirm_and_run(proposal)
     counts["writes"] = len(written(backend))
     assert counts <= Counter(dict(zip((*QUESTIONS, "writes"), most, strict=True)))
+
+
+async def test_the_audit_of_a_plan_asks_for_the_quorum_once(backend):
+    asked, examine = [], backend.examine
+
+    def counted(probes):
+        asked.extend(probe for some in probes.values() for probe in some)
+        return examine(probes)
+
+    backend.examine = counted
+    await audit_moves(backend, PlannedMoves({"web1": "bravo"}, (move("web1", "bravo"),)))
+    assert asked.count(QUORUM) == 1

@@ -22,7 +22,7 @@ async def simulate(cib, *steps):
         done = await asyncio.to_thread(
             subprocess.run, argv, input=stdin, capture_output=True, check=False
         )
-        carried_out.append(" -S " in argv[2])
+        carried_out.append(b"</cib>" in done.stdout)
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
     return await transitions.simulate_states(cib, [[step] for step in steps], run), sum(carried_out)
@@ -46,3 +46,13 @@ async def test_all_later_transitions_are_the_same(monkeypatch):
         assert recorded == simulated, f"seed {seed}"
         spared += more - fewer
     assert spared
+
+
+async def test_looking_ahead_changes_no_transition(monkeypatch):
+    for seed in range(12):
+        asked = cluster(seed)
+        steps = [commands.standby(asked.nodes[0], on=on) for on in (True, False)]
+        ahead, _ = await simulate(asked.cib, *steps)
+        with monkeypatch.context() as patch:
+            patch.setattr(transitions, "is_little_work", lambda *_, **__: False)
+            assert ahead == (await simulate(asked.cib, *steps))[0], f"seed {seed}"

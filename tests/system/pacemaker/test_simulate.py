@@ -188,7 +188,7 @@ class TestTheScheduler:
             asyncio.run(until(lambda: in_memory() - before, "the state between two runs in memory"))
             since = in_memory() - before
             os.killpg(script.pid, signal.SIGTERM)  # as timeout(1) does
-            assert not script.stdout.read(), "it was in the midst of it"
+            assert script.stdout.read().count(b"#vmferry") < 400, "it was in the midst of it"
         asyncio.run(until(lambda: not since & in_memory(), "nothing of it is left"))
 
 

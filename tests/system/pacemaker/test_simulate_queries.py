@@ -16,8 +16,11 @@ from backends.backend import CommandResult
 from backends.clusters.live.queries import Queries
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
+from backends.model import commands
+from backends.model.audit import NO_LOSS, Loss, PlannedMoves
 from backends.model.errors import Unreachable
 from backends.model.plan import Prediction
+from backends.pacemaker.scheduler import moves
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
 from support.waiting import until
 
@@ -92,9 +95,10 @@ class TestPredictions:
         "bravo", [{}, {"connected": False}, {"answers": False}], ids=["able", "away", "lost"]
     )
     def test_nodes_share_simulations_when_vms_influence_each_other(
-        self, bravo: dict[str, bool]
+        self, bravo: dict[str, bool], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """Without stickiness the scheduler spreads the VMs, and others move along."""
+        monkeypatch.setattr(moves, "LITTLE_WORK_S", 0.1)
         hosts = {"alpha": ThisMachine(), "bravo": ThisMachine(**bravo), "charlie": ThisMachine()}
         found = predicted(fifty(), hosts)
         assert {node for some in found for node in some} == {"bravo", "charlie"}
@@ -132,6 +136,62 @@ class TestPredictions:
         assert len(host.received) == asked
         scheduler._pacemaker_watcher.reading.cib_text = fifty(rsc_defaults=STICKY)
         assert await scheduler.simulate(()) == ()
+
+    @pytest.mark.parametrize("defaults", [STICKY, ""], ids=["part", "whole"])
+    async def test_a_prediction_is_asked_for_again_only_for_another_cib(self, defaults):
+        host = ThisMachine()
+        scheduler = queries(fifty(rsc_defaults=defaults), {"alpha": host})
+
+        async def predict():
+            return [some async for some in scheduler.predict_each(["vm0"], NODES[1:], ())]
+
+        assert await predict() == await predict()
+        assert len(host.received) == 1
+        reading = scheduler._pacemaker_watcher.reading
+        reading.cib_text = reading.cib_text.replace(b'value="true"', b'value="false"')
+        [found] = await predict()
+        assert "move vm0 from alpha to bravo" in map(str, found["bravo"].moved)
+
+
+@pytest.mark.lab
+@pytest.mark.usefixtures("tools")
+class TestOneCommandAnswersAsSeveralDo:
+    async def compare(self, monkeypatch, ask):
+        """Return the answer, and how many commands it takes if the work is not little."""
+        one, several = ThisMachine(), ThisMachine()
+        text = fifty(rsc_defaults=STICKY)
+        answer = await ask(queries(text, dict.fromkeys(NODES, one)))
+        monkeypatch.setattr(moves, "LITTLE_WORK_S", 0)
+        assert answer == await ask(queries(text, dict.fromkeys(NODES, several)))
+        assert len(one.received) == 1
+        return answer, len(several.received)
+
+    async def test_about_several_changes(self, monkeypatch):
+        async def ask(scheduler):
+            changes = [[commands.move("vm1", "bravo")], (), [commands.move("vm2", "charlie")]]
+            return *await scheduler.simulate_each(changes), await scheduler.simulate(())
+
+        answers, asked = await self.compare(monkeypatch, ask)
+        assert ([len(each) for each in answers], asked) == ([1, 0, 1, 0], 3)
+
+    async def test_about_the_states_of_a_move(self, monkeypatch):
+        steps = [[commands.move("vm1", "bravo")]]
+        [[action]], asked = await self.compare(monkeypatch, lambda s: s.simulate_states(steps))
+        assert (str(action), asked) == ("migrate vm1 from alpha to bravo", 4)
+
+    async def test_about_losses_before_and_after_a_move(self, monkeypatch):
+        losses = [Loss((name,), quorum=True) for name in NODES]
+        planned = PlannedMoves({"vm1": "bravo"}, ())
+
+        async def ask(scheduler):
+            return await scheduler.compare_losses(losses, planned) or (
+                await scheduler.simulate_losses(losses),
+                await scheduler.simulate_losses(losses, planned),
+            )
+
+        (before, after), _ = await self.compare(monkeypatch, ask)
+        assert before[losses[1]] != after[losses[1]]
+        assert [*map(str, after[NO_LOSS])] == ["migrate vm1 from alpha to bravo"]
 
 
 SLOW = """\
