@@ -163,6 +163,19 @@ class TestTheScheduler:
             assert b"vm1" in done.stdout
             assert len(done.stdout) < 5000
 
+    def test_any_number_of_cores_gives_the_same_answers(self, tmp_path: Path) -> None:
+        nodes, online = ["bravo", "charlie", "alpha"], tmp_path / "online"
+        question = moves.moves_question(sample("cib-before"), ["vm1"])
+        argv, stdin = question.about(nodes)
+        argv = [word.replace("/sys/devices/system/cpu/online", str(online)) for word in argv]
+        answers = []
+        for cores in ("0-1", "0-63"):
+            online.write_text(f"{cores}\n")
+            done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
+            answers.append(question.parse(done.stdout, done.stderr, nodes))
+        assert answers[0] == answers[1]
+        assert answers[0]["bravo"] != answers[0]["charlie"]
+
     def test_nothing_is_left_behind(self, tmp_path: Path) -> None:
         before = in_memory()
         ask(sample("cib-before"), ["vm1"], ["bravo", "charlie"], tmp_path)

@@ -205,6 +205,7 @@ async def test_the_first_node_comes_first_and_nothing_goes_on_once_nobody_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The VM was put down while the scheduler worked."""
+    monkeypatch.setattr(moves, "LITTLE_WORK_S", 0)
     record = tmp_path / "record"
     tool = tmp_path / "crm_simulate"
     tool.write_text(SLOW.format(record=record))
