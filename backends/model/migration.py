@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Mapping
+
 from msgspec import Struct
 
 from backends.model.durations import seconds_of
@@ -12,6 +15,8 @@ QEMU_PAUSE_MS = 300
 DEFAULT_MAX_PAUSE_MS = 500
 LONGEST_PAUSE_MS = 2_000_000
 """QEMU refuses a higher `downtime-limit`."""
+TOLERANCE = 1.5
+"""Most migrations are meant to end within this factor of their figure."""
 USUAL_ROUTE = "%n"
 """A route is the host to which the memory is sent, with this for the name of the target."""
 
@@ -30,27 +35,61 @@ class MigrationPolicy(Struct, frozen=True):
 DEFAULT_POLICY = MigrationPolicy()
 
 
+class GuestSample(Struct, frozen=True):
+    """What the source says before a migration."""
+
+    dirty_rate_bytes_per_s: int | None = None
+    resident_bytes: int | None = None
+    """Memory that the guest has never touched is not resident, and is not sent."""
+    link_bytes_per_s: int | None = None
+    """Nominal. No copy is faster, but it may be much slower."""
+    route: str = USUAL_ROUTE
+    others_used_bytes: Mapping[str, int] = {}
+    """Of the VMs there whose migrations Pacemaker has timed."""
+
+
+class WorstCase(Struct, frozen=True):
+    """The slowest that a migration may be. It decides the tuning, and is not shown."""
+
+    bytes_per_s: float
+    first_pass_s: float
+    """How long it takes to send all memory once."""
+    duration_s: float
+    """Infinite if it does not finish unless the guest is throttled."""
+    timeout_s: float
+
+    @property
+    def stalls(self) -> bool:
+        return self.duration_s == math.inf
+
+
 class Estimate(Struct, frozen=True):
-    """The forecast for a migration that has not begun. Ranges are the least and the most."""
+    """The forecast for a migration that has not begun."""
 
     vm: str
     source: str
     target: str
+    expected_s: float | None = None
+    """If it has the line to itself. `None` unless earlier migrations give it a basis."""
+    line_s: float = 0.0
+    """How much of that time the line has no room for another copy."""
+    copied_bytes: int | None = None
+    """The most that its first pass sends."""
+    pause_ms: tuple[int, int] | None = None
+    """The least and the most."""
     finishes: bool | None = None
     """Whether the copy converges within the allowed pause, if the guest is not slowed down."""
-    duration_s: tuple[float, float] | None = None
-    pause_ms: tuple[int, int] | None = None
-    first_pass_s: float | None = None
-    """The longest that it takes to send all memory once."""
-    rate_bytes_per_s: tuple[int, int] | None = None
+    is_busy: bool = False
+    """Whether the guest dirties memory nearly as fast as `bytes_per_s`, or faster."""
+    bytes_per_s: float | None = None
+    """The measured speed, or else the most that the link and the VM's limit allow."""
     dirty_rate_bytes_per_s: int | None = None
     link_bytes_per_s: int | None = None
     resident_bytes: int | None = None
-    may_stall: bool = False
     option: str | None = None
     """Of `virsh migrate`: the one that rules out a forecast."""
-    is_timed: bool = False
-    """Whether it rests on earlier migrations."""
+    worst: WorstCase | None = None
+    """`None` if the size of its memory is not known."""
 
 
 class MigrationResult(Struct, frozen=True):
@@ -67,6 +106,7 @@ class MigrationResult(Struct, frozen=True):
     resident_bytes: int | None = None
     """Of its QEMU process on the target."""
     route: str = USUAL_ROUTE
+    ended_at: float | None = None
 
     def __str__(self) -> str:
         duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)

@@ -15,10 +15,11 @@ from rich.cells import cell_len
 from rich.segment import Segment
 from textual.geometry import Offset, Region
 
+from backends.analysis.moves.estimate import about
 from backends.model.cluster import Node
 from backends.model.migration import Estimate
 from backends.model.plan import VerdictKind
-from backends.model.text import bytes_text, change_text, natural, percent_of, span_text
+from backends.model.text import bytes_text, change_text, natural, percent_of
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import Tone, load_tone, verdict_mark
 from widgets.board.cards import paint_card
@@ -193,17 +194,14 @@ def _outlook(offer: DropVerdict, estimates: Sequence[Estimate]) -> list[Span]:
     if offer.verdict is not None and offer.verdict.reboots:
         count = len(offer.verdict.reboots)
         return [("a guest stops" if count == 1 else f"{count} guests stop", Tone.BAD)]
-    if any(each.may_stall for each in estimates):
+    if any(each.is_busy for each in estimates):
         return [("may not finish", Tone.WARN)]
-    durations = [each.duration_s for each in estimates if each.duration_s is not None]
-    if not durations or len(durations) < len(estimates):
+    if not estimates or any(each.copied_bytes is None or each.option for each in estimates):
         return []
-    least, most = max(1, int(min(min(durations)))), math.ceil(max(map(max, durations)))
-    if least == most:
-        text = span_text(most)
-    else:
-        text = f"{least}–{most} s" if most < 120 else f"up to {math.ceil(most / 60)} min"
-    return [(f"{text} each" if durations[1:] else f"takes {text}", Tone.TEXT)]
+    if any(each.expected_s is None for each in estimates):
+        return [(f"{bytes_text(sum(e.copied_bytes or 0 for e in estimates))} to copy", Tone.TEXT)]
+    text = about(max(each.expected_s or 0 for each in estimates))
+    return [(f"{text} each" if estimates[1:] else f"takes {text}", Tone.TEXT)]
 
 
 def _box(

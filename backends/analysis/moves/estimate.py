@@ -1,58 +1,51 @@
 """The forecast for a migration that has not begun, and the tuning that it calls for. Pure.
 
-Each end of a range is one run of the pre-copy model. The sample counts the pages that the guest
-writes within a second. At best it writes the same ones again and again, at worst always new ones.
-The pace of a copy is that of earlier ones over the same route, or else any that its link allows.
+The operator gets one figure if earlier migrations give it a basis, and otherwise none. Timeout and
+options do not depend on that figure: they are fitted to the worst case.
 """
 
 from __future__ import annotations
 
 import math
 import re
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 
-from msgspec import Struct
-
+from backends.analysis.moves.basis import (
+    Copy,
+    dirtied_share,
+    find_basis,
+    speed_limit_bytes_per_s,
+    used_bytes,
+)
 from backends.analysis.moves.batches import batches
+from backends.analysis.moves.worst_case import (
+    ONE_STREAM,
+    SHORTEST_TIMEOUT_S,
+    find_worst_case,
+    slowest_bytes_per_s,
+)
 from backends.model.cluster import VM
 from backends.model.migration import (
     QEMU_PAUSE_MS,
-    USUAL_ROUTE,
     Estimate,
+    GuestSample,
     MigrationResult,
     pause_text,
 )
 from backends.model.replace import replace
-from backends.model.text import rate_text, span_text
+from backends.model.text import bytes_text, rate_text, some_of, span_text
 
-MiB = 1 << 20
-SHORTEST_TIMEOUT_S = 120
-"""What VirtualDomain suggests for `migrate_to`."""
 AUTO_CONVERGE = "--auto-converge"
 PARALLEL = "--parallel --parallel-connections 4"
 
-_ONE_STREAM = (200 * MiB, 1500 * MiB)
-"""What one thread of QEMU sends in a second, if the link is faster than that."""
-_UNKNOWN_LINK = (60 * MiB, 1100 * MiB)
-"""From half of 1 Gbit/s to 10 Gbit/s. That is enough to fit a timeout, but not for a forecast."""
-_SETUP_S = (0.3, 3.0)
-_EMPTY_BYTES_PER_S = 1000 * MiB
-"""Pages of zeros are not sent, but both ends look at them."""
-_BESIDES_S = (1, 10)
+_NEAR = 0.75
+"""A guest is busy if it dirties this share of the measured speed."""
+_BESIDES_S = 3
 """What vmferry and Pacemaker need before and after copies that run together."""
 _SHORTEST_PAUSE_MS = 10
 _DEVICES_MS = 200
 """The longest pause for the state of the devices, which QEMU's limit leaves out."""
-_RECENT = 5
-_SHOWS_RATE_BYTES = 64 * MiB
-"""The duration of a smaller copy is mostly that of its setup."""
-_ALIKE = 4
-"""Copies are alike if their sizes differ by no more than this factor."""
-_MOST_PASSES = 30
-_THROTTLED_PASSES = 20
-"""Auto-converge has reached its strongest throttle by then."""
-_QEMU_BYTES = 32 * MiB
-"""At least this much of the resident memory is QEMU's own."""
 _NOT_PARALLEL = re.compile(r"--(parallel|tunnell?ed|postcopy|comp|copy-storage)|rdma")
 _UNPREDICTABLE = {
     "--copy-storage": "copies its disks as well, within the timeout of migrate_to",
@@ -63,31 +56,17 @@ _UNPREDICTABLE = {
 """Options of `virsh migrate`. The last two matter only if the copy may last that long."""
 
 
-class GuestSample(Struct, frozen=True):
-    """What the source says before a migration."""
-
-    dirty_rate_bytes_per_s: int | None = None
-    resident_bytes: int | None = None
-    """Memory that the guest has never touched is not resident, and is not sent."""
-    link_bytes_per_s: int | None = None
-    route: str = USUAL_ROUTE
-
-
-class _Pace(Struct, frozen=True):
-    setup_s: float
-    bytes_per_s: float
-
-
 def estimate_migration(
     vm: VM,
     target: str,
     sample: GuestSample,
-    earlier: Sequence[MigrationResult],
+    results: Sequence[MigrationResult],
+    copies: Sequence[Copy],
     max_pause_ms: int,
     sharing: int = 1,
 ) -> Estimate:
-    """`earlier`: migrations in this cluster, the newest last. `sharing`: how many copies may use
-    the link at the same time."""
+    """`results`: vmferry's migrations in this cluster, the newest last. `copies`: what
+    `list_copies` makes of them. `sharing`: how many copies may use the link at the same time."""
     dirty, link = sample.dirty_rate_bytes_per_s, sample.link_bytes_per_s
     estimate = Estimate(
         vm.id,
@@ -99,44 +78,30 @@ def estimate_migration(
     )
     if not vm.memory_bytes:
         return replace(estimate, option=_find_unpredictable(vm, None))
-    limit = speed_limit_bytes_per_s(vm) or math.inf
-    last = next((each for each in reversed(earlier) if each.vm == vm.id), None)
-    least, most = _estimate_bytes(vm, sample, last)
-    timed = _choose_results(earlier, {vm.node, target}, sample.route, most, limit)
-    fast, slow = _list_paces(timed, link, sharing)
-    fast = [replace(each, bytes_per_s=min(each.bytes_per_s, limit)) for each in fast]
-    slow = [replace(each, bytes_per_s=min(each.bytes_per_s, 0.9 * limit)) for each in slow]
-    rates = min(p.bytes_per_s for p in slow), max(p.bytes_per_s for p in fast)
-    if last is not None:  # that includes the later passes, with what the guest wrote meanwhile
-        least *= max(0.5, 1 - (dirty or 0) / rates[1])
-    best = min(_run_copy(least, pace, dirty or 0, dirty or 0, max_pause_ms) for pace in fast)
-    worst = max(_run_copy(most, pace, dirty or 0, most, max_pause_ms) for pace in slow)
-    if last is None:
-        worst += (vm.memory_bytes - least) / _EMPTY_BYTES_PER_S
-    if timed:
-        is_same_pair = {timed[0].source, timed[0].target} == {vm.node, target}
-        doubt = 1.15 + (0.35 / len(timed) if is_same_pair else 0.85)
-        best, worst = max(best / doubt, least / limit), worst * doubt
-    has_basis = bool(timed or link) or limit <= _UNKNOWN_LINK[0]
-    estimate = replace(
-        estimate,
-        finishes=False if best == math.inf else (worst < math.inf and dirty is not None) or None,
-        first_pass_s=vm.memory_bytes / rates[0],
-        rate_bytes_per_s=(round(rates[0]), round(rates[1])),
-        may_stall=worst == math.inf,
-        option=_find_unpredictable(vm, worst if has_basis else None),
-        is_timed=bool(timed),
-    )
-    if estimate.option:
-        return replace(estimate, finishes=None)
-    if estimate.may_stall or not has_basis:
+    basis, size = find_basis(vm, target, sample, copies), used_bytes(vm, sample.resident_bytes)
+    worst = find_worst_case(vm, target, sample, results, basis, max_pause_ms, sharing)
+    ceiling = min(filter(None, (link, speed_limit_bytes_per_s(vm))), default=None)
+    speed = basis.bytes_per_s if basis else ceiling
+    option = _find_unpredictable(vm, worst.duration_s if speed else None)
+    estimate = replace(estimate, copied_bytes=size, bytes_per_s=speed, option=option, worst=worst)
+    if option or speed is None:
         return estimate
+    in_pause = speed * max_pause_ms / 1000
+    if dirty and size > in_pause and dirty >= (_NEAR if basis else 1) * speed:
+        # At best, the guest writes the pages of the sampled second again and again.
+        is_hopeless = dirty >= speed and dirty > in_pause
+        return replace(estimate, is_busy=True, finishes=False if is_hopeless else None)
+    if basis is None:
+        return estimate
+    sent = basis.first_bytes / (1 - dirtied_share(sample, speed))
     # The last pass is anything up to the limit, unless the guest writes next to nothing.
     pause_ms = min(max_pause_ms, QEMU_PAUSE_MS + _DEVICES_MS) if dirty == 0 else max_pause_ms
     return replace(
         estimate,
-        duration_s=(round(best, 1), round(worst, 1)),
+        expected_s=round(basis.overhead_s + sent / speed, 1),
+        line_s=sent / (basis.line_bytes_per_s or math.inf),
         pause_ms=(min(_SHORTEST_PAUSE_MS, pause_ms), pause_ms),
+        finishes=None if dirty is None else True,
     )
 
 
@@ -148,143 +113,51 @@ def _find_unpredictable(vm: VM, longest_s: float | None) -> str | None:
     return next((option for option in _UNPREDICTABLE if option in options), None)
 
 
-def _choose_results(
-    earlier: Sequence[MigrationResult],
-    nodes: Collection[str | None],
-    route: str,
-    size: float,
-    limit: float,
-) -> list[MigrationResult]:
-    """The newest that say something about this copy: if possible between the same nodes, and of a
-    like size. One that ran at its speed limit says nothing about a faster one."""
-    found = [
-        each
-        for each in earlier
-        if each.route == route and each.sent_bytes >= max(1, min(_SHOWS_RATE_BYTES, size / _ALIKE))
-        if not _ran_at_limit(each) or (each.speed_limit_bytes_per_s or 0) >= limit
-    ]
-    found = [each for each in found if {each.source, each.target} == nodes] or found
-    found = [each for each in found if 1 / _ALIKE <= each.sent_bytes / size <= _ALIKE] or found
-    return found[-_RECENT:]
-
-
-def _ran_at_limit(result: MigrationResult) -> bool:
-    limit = result.speed_limit_bytes_per_s
-    return bool(limit and result.sent_bytes >= 0.7 * limit * (result.duration_s - _SETUP_S[1]))
-
-
-def _list_paces(
-    timed: Sequence[MigrationResult], link: int | None, sharing: int
-) -> tuple[list[_Pace], list[_Pace]]:
-    """The candidates for each end of the range. A result does not tell how much of it was setup,
-    so it counts with the least and with the most."""
-    fastest = min(link or _UNKNOWN_LINK[1], _ONE_STREAM[1])
-    slowest = _slowest_bytes_per_s(link)
-    if not timed:
-        return [_Pace(_SETUP_S[0], fastest)], [_Pace(_SETUP_S[1], slowest / sharing)]
-    fast, slow = [], []
-    for each in timed:
-        took_s, sent = max(each.duration_s, 0.1), each.sent_bytes
-        spare_s = took_s - sent / min(fastest, each.speed_limit_bytes_per_s or fastest)
-        for setup_s in (max(0.0, min(end_s, spare_s)) for end_s in _SETUP_S):
-            rate = sent / (took_s - setup_s)
-            shared = max(rate, slowest) if _ran_at_limit(each) else rate
-            fast.append(_Pace(setup_s, rate))
-            slow.append(_Pace(setup_s, min(rate, shared / sharing)))
-    return fast, slow
-
-
-def _slowest_bytes_per_s(link: int | None) -> float:
-    return min(link / 2, _ONE_STREAM[0]) if link else _UNKNOWN_LINK[0]
-
-
 def converges_easily(estimate: Estimate) -> bool:
     """Return whether a migration should finish unthrottled, even beside another one.
 
     Fast earlier migrations do not count in its favour, so the answer is the same after them.
     """
-    bearable = 0.4 * _slowest_bytes_per_s(estimate.link_bytes_per_s)
-    return not estimate.may_stall and (estimate.dirty_rate_bytes_per_s or 0) <= bearable
-
-
-def speed_limit_bytes_per_s(vm: VM) -> int | None:
-    """The lower of the agent's `migration_speed` and virsh's `--bandwidth`."""
-    option = re.search(r"--bandwidth[ =](\d{1,9})(?!\S)", vm.settings.options_of_virsh)
-    limits = (vm.migration_speed_bytes_per_s, int(option[1]) * MiB if option else None)
-    return min(filter(None, limits), default=None)
-
-
-def _estimate_bytes(
-    vm: VM, sample: GuestSample, last: MigrationResult | None
-) -> tuple[float, float]:
-    """What the first pass sends. Only an earlier migration shows how many pages are zeros. The
-    guest may have touched more of its memory since."""
-    resident = None if vm.on_huge_pages else max(0, (sample.resident_bytes or 0) - _QEMU_BYTES)
-    most = min(filter(None, (vm.memory_bytes, resident)))
-    if last is None:
-        return 0.3 * most, most
-    sent = last.sent_bytes
-    if sample.resident_bytes and last.resident_bytes:
-        sent += sample.resident_bytes - last.resident_bytes
-    sent = min(most, max(MiB, sent))
-    return 0.9 * sent, min(most, 1.1 * sent)
-
-
-def _run_copy(
-    first_bytes: float, pace: _Pace, dirty_rate: float, working_set_bytes: float, max_pause_ms: int
-) -> float:
-    """Seconds that it takes; infinite if the last pass never fits into the pause."""
-    total_s, pass_s = pace.setup_s, first_bytes / pace.bytes_per_s
-    for _ in range(_MOST_PASSES):
-        total_s += pass_s
-        if 1000 * pass_s <= max_pause_ms:
-            return total_s
-        pass_s = min(working_set_bytes, dirty_rate * pass_s) / pace.bytes_per_s
-    return math.inf
+    bearable = 0.4 * slowest_bytes_per_s(estimate.link_bytes_per_s)
+    may_stall = estimate.is_busy or (estimate.worst is not None and estimate.worst.stalls)
+    return not may_stall and (estimate.dirty_rate_bytes_per_s or 0) <= bearable
 
 
 def estimate_total_s(
-    estimates: Sequence[Estimate],
-    alone: Collection[str],
-    at_once: int,
-    in_turns: Collection[str] = (),
-) -> tuple[float, float] | None:
-    """From the first of these moves to the last arrival; `None` if one has no forecast. `alone`:
-    the VMs beside which no other migrates. At worst, one node is emptied after the other, and the
-    VMs `in_turns` gain nothing from having the link to themselves."""
-    durations = {each.vm: each.duration_s for each in estimates if each.duration_s}
-    if not estimates or len(durations) < len(estimates):
+    estimates: Sequence[Estimate], alone: Collection[str], at_once: int
+) -> float | None:
+    """From the first of these moves to the last arrival; `None` if one has no figure. `alone`: the
+    VMs beside which no other migrates. One node is emptied after the other."""
+    if not estimates or any(each.expected_s is None for each in estimates):
         return None
-
-    def total_s(end: int, source: str | None = None) -> float:
-        trips = {e.vm: (e.source, e.target) for e in estimates if source in (None, e.source)}
-        waves = batches(trips, {*alone, *in_turns} if end else alone, at_once)
-        return sum(_BESIDES_S[end] + max(durations[vm][end] for vm in wave) for wave in waves)
-
-    return total_s(0), sum(total_s(1, source) for source in {each.source for each in estimates})
+    by_source = defaultdict[str, dict[str, Estimate]](dict)
+    for each in estimates:
+        by_source[each.source][each.vm] = each
+    total_s = 0.0
+    for leaving in by_source.values():
+        for vms in batches({vm: (e.source, e.target) for vm, e in leaving.items()}, alone, at_once):
+            wave = [leaving[vm] for vm in vms]
+            longest_s = max(each.expected_s or 0 for each in wave)
+            total_s += _BESIDES_S + max(longest_s, sum(each.line_s for each in wave))
+    return total_s
 
 
 def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     """The options of `virsh migrate` that this migration needs besides the VM's own."""
     own = vm.settings.migrate_options
-    if own is None:
+    if own is None or (worst := estimate.worst) is None:
         return ()
-    busy = _is_busy(estimate)
+    # QEMU begins to throttle a guest that dirties half as much as is sent.
+    busy = estimate.is_busy or (estimate.dirty_rate_bytes_per_s or 0) > worst.bytes_per_s / 2
     throttles = busy and AUTO_CONVERGE not in own and "--postcopy" not in own
-    has_spare_link = (estimate.link_bytes_per_s or 0) > 1.5 * _ONE_STREAM[1]
+    has_spare_link = (estimate.link_bytes_per_s or 0) > 1.5 * ONE_STREAM[1]
     splits = (
         has_spare_link
-        and (busy or (estimate.first_pass_s or 0) > SHORTEST_TIMEOUT_S / 2)
+        and (busy or worst.first_pass_s > SHORTEST_TIMEOUT_S / 2)
         and speed_limit_bytes_per_s(vm) is None
         and not _NOT_PARALLEL.search(f"{own} {dict(vm.settings.route).get('migrateuri', '')}")
     )
     return (*([AUTO_CONVERGE] if throttles else ()), *([PARALLEL] if splits else ()))
-
-
-def _is_busy(estimate: Estimate) -> bool:
-    """QEMU begins to throttle a guest that dirties half as much as is sent."""
-    dirty, rates = estimate.dirty_rate_bytes_per_s, estimate.rate_bytes_per_s
-    return dirty is not None and rates is not None and dirty > rates[0] / 2
 
 
 def can_fit_timeout(vm: VM) -> bool:
@@ -294,43 +167,47 @@ def can_fit_timeout(vm: VM) -> bool:
 
 def fit_timeout_s(vm: VM, estimate: Estimate) -> int | None:
     """A longer timeout of `migrate_to`, in whole minutes; `None` if the VM's own leaves room."""
-    if estimate.first_pass_s is None:
-        needed_s = float(SHORTEST_TIMEOUT_S)
-    elif estimate.may_stall:
-        needed_s = max(SHORTEST_TIMEOUT_S, _THROTTLED_PASSES * estimate.first_pass_s)
-    else:
-        room = 3 if estimate.is_timed else 2  # a guess has some already
-        needed_s = 20 + room * max(*estimate.duration_s or [0], estimate.first_pass_s)
+    needed_s = estimate.worst.timeout_s if estimate.worst else SHORTEST_TIMEOUT_S
     if vm.migrate_to_timeout_s is None or vm.migrate_to_timeout_s >= needed_s:
         return None
     return max(SHORTEST_TIMEOUT_S, 60 * math.ceil(needed_s / 60))
 
 
 def estimate_text(estimate: Estimate) -> str:
-    """Such as `web1 takes 9 s to 14 s, downtime up to about 500 ms`: to QEMU it is a goal."""
-    vm, dirty = estimate.vm, estimate.dirty_rate_bytes_per_s
-    if estimate.duration_s is not None and estimate.pause_ms is not None:
-        duration, pause = range_text(estimate.duration_s), pause_text(estimate.pause_ms[1])
-        basis = "" if estimate.is_timed else " (not measured yet)"
-        condition = ", if it is not busy (not measured)" if dirty is None else ""
-        return f"{vm} takes {duration}{basis}, downtime up to about {pause}{condition}"
+    """Such as `web1 takes about 12 s, downtime up to about 500 ms`: to QEMU it is a goal."""
+    vm = estimate.vm
+    if estimate.expected_s is not None and estimate.pause_ms is not None:
+        pause = pause_text(estimate.pause_ms[1])
+        is_sampled = estimate.dirty_rate_bytes_per_s is not None
+        condition = "" if is_sampled else ", if it is not busy (not measured)"
+        return f"{vm} takes {about(estimate.expected_s)}, downtime up to about {pause}{condition}"
     if estimate.option is not None:
         return f"no forecast for {vm}: virsh's {estimate.option} {_UNPREDICTABLE[estimate.option]}"
-    if estimate.rate_bytes_per_s is None:
+    if estimate.copied_bytes is None:
         return f"no forecast for {vm}: the size of its memory is not known"
-    if not estimate.may_stall:
-        return f"no forecast for {vm}: the link speed is unknown, and no migration was timed"
+    why = "" if estimate.is_busy else "; no earlier migration shows how long that takes"
+    return f"{vm} has up to {bytes_text(estimate.copied_bytes)} to copy{why}"
+
+
+def busy_text(busy: Sequence[Estimate]) -> str:
+    """One sentence for all guests that dirty their memory about as fast as it is copied."""
+    verb = "will" if all(each.finishes is False for each in busy) else "may"
+    if busy[1:]:
+        names = some_of([each.vm for each in busy])
+        return f"{names} are busy, and their migrations {verb} not finish unless they are throttled"
+    [only] = busy
     return (
-        f"{vm} is busy, and its migration {'will' if estimate.finishes is False else 'may'} not "
-        f"finish unless it is throttled (it dirties {rate_text(dirty)}; the link carries "
-        f"{_range_text(*map(rate_text, estimate.rate_bytes_per_s))})"
+        f"{only.vm} is busy, and its migration {verb} not finish unless it is throttled (it "
+        f"dirties {rate_text(only.dirty_rate_bytes_per_s)}; a copy sends up to "
+        f"{rate_text(only.bytes_per_s)})"
     )
 
 
-def range_text(duration_s: tuple[float, float]) -> str:
-    least_s, most_s = duration_s
-    return _range_text(span_text(max(1, int(least_s))), span_text(math.ceil(most_s)))
-
-
-def _range_text(least: str, most: str) -> str:
-    return f"about {most}" if least == most else f"{least} to {most}"
+def about(seconds: float) -> str:
+    """Such as `about 12 s`, `about 45 s`, `about 7 min`: no more exact than a forecast is."""
+    if seconds < 115:
+        return f"about {max(1, round(seconds)) if seconds < 20 else 5 * round(seconds / 5)} s"
+    minutes = round(seconds / 60)
+    return (
+        f"about {minutes} min" if minutes < 60 else f"about {span_text(600 * round(minutes / 10))}"
+    )

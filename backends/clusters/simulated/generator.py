@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
+from backends.clusters.simulated.operations import SETUP_S
+from backends.clusters.simulated.precopy import PreCopy
 from backends.clusters.simulated.state import GiB, Guest, Host, MiB, State
 from backends.model.cluster import Operation
 from backends.model.replace import replace
@@ -147,3 +149,25 @@ def _remember(state: State, guest: Guest) -> None:
         guest.history[node, slot] = Operation(
             node, task, host.call_id, 0, 0, at, exec_ms=state.random.randint(80, 3000)
         )
+
+
+def remember_migration(state: State, guest: Guest, source: str, at: float) -> None:
+    """Give the VM the history of one that has migrated from `source` to its node."""
+    target, longest_s = guest.host, 3600.0
+    if target is None:
+        return
+    copy = PreCopy(guest.memory_bytes, guest.dirty_rate_bytes_per_s, guest.working_set_bytes)
+    copy_s = longest_s - copy.advance(longest_s, state.hosts[source].bandwidth_bytes_per_s)
+    guest.history.clear()
+    for node, slot, task, took_s in (
+        (source, "migrate_to", "migrate_to", SETUP_S + copy_s),
+        (target, "migrate_from", "migrate_from", 0.5),
+        (source, "last", "stop", 0.5),
+        (target, "monitor", "monitor", 0.1),
+    ):
+        host = state.hosts[node]
+        host.call_id += 1
+        done = Operation(node, task, host.call_id, 0, 0, at, exec_ms=round(1000 * took_s))
+        is_trip = task.startswith("migrate")
+        guest.history[node, slot] = replace(done, source=source, target=target) if is_trip else done
+        at += took_s

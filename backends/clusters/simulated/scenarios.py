@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from backends.clusters.simulated import probes
 from backends.clusters.simulated.domains import start_by_hand
-from backends.clusters.simulated.generator import generate
+from backends.clusters.simulated.generator import generate, remember_migration
 from backends.clusters.simulated.scheduler import why_not_live
 from backends.clusters.simulated.state import FenceDevice, GiB, Guest, MiB
 from backends.clusters.simulated.world import Script, World
@@ -96,6 +96,16 @@ def build(scenario: str, nodes: int, vms: int, seed: int, now: float) -> World:
 
 
 def _calm(_world: World) -> Script:
+    yield from ()
+
+
+def _moved_earlier(world: World) -> Script:
+    """Pacemaker remembers a migration of an hour ago, so the first plan already has a figure."""
+    state = world.state
+    large = [each for each in _movable(world) if each.memory_bytes >= 8 * GiB]
+    for guest in large[-1:]:
+        for source in [name for name in state.hosts if name != guest.host][-1:]:
+            remember_migration(state, guest, source, state.now - 3600)
     yield from ()
 
 
@@ -377,7 +387,7 @@ _NAMES = (
 )
 
 _SCENARIOS: Mapping[str, _Scenario] = {
-    "busy": _Scenario("now and then somebody moves a VM", _busy),
+    "busy": _Scenario("now and then somebody moves a VM", _busy, before=_moved_earlier),
     "calm": _Scenario("nothing happens by itself", _calm),
     "stubborn": _Scenario("a copy never converges and times out", _stubborn),
     "hot": _Scenario("web1 writes faster than the link carries: move it", _hot),

@@ -11,7 +11,7 @@ from itertools import chain, starmap
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
 from backends.analysis.hosts import why_start_fails
-from backends.analysis.moves.estimate import range_text
+from backends.analysis.moves.estimate import about
 from backends.analysis.moves.risks import (
     automatic_protection,
     failed_stops,
@@ -35,7 +35,7 @@ from backends.model.impact import Effect
 from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
-from backends.model.text import some_of
+from backends.model.text import bytes_text, some_of
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.overview import add_overview, add_refused_rows
@@ -221,12 +221,17 @@ def _describe_total(proposal: AnyProposal) -> Iterator[str]:
     forecasts = proposal.safeguards.forecasts
     if len(forecasts) < (1 if proposal.in_turns else 2):
         return
-    if proposal.duration_s is None:
-        missing = some_of([each.vm for each in forecasts if each.duration_s is None])
-        yield f"not known how long the migrations take: no forecast for {missing}"
-    else:
+    if proposal.duration_s is not None:
         rest = ", there and back, plus the reboots" if proposal.in_turns else ""
-        yield f"the migrations take {range_text(proposal.duration_s)}{rest}"
+        yield f"the migrations take {about(proposal.duration_s)}{rest}"
+    elif unknown := [each.vm for each in forecasts if each.copied_bytes is None or each.option]:
+        yield f"not known how long the migrations take: no forecast for {some_of(unknown)}"
+    else:
+        size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
+        rest = ", there and back" if proposal.in_turns else ""
+        is_timed = all(each.is_busy or each.expected_s is not None for each in forecasts)
+        why = "" if is_timed else "; no earlier migration shows how long that takes"
+        yield f"the migrations have up to {size} to copy{rest}{why}"
 
 
 _TUNED_LATER = "in its turn, each migration gets a timeout and options that fit its guest then"

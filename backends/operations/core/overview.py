@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 
-from backends.analysis.moves.estimate import estimate_text
+from backends.analysis.moves.estimate import busy_text
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.analysis.stops import why_migration_fails
 from backends.doctor.advice import failures, in_words
@@ -40,7 +40,9 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
     targets |= {each.node for each in memory if each.while_empty}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)
-    listed, folded = {row.vm for row in rows}, [*map(estimate_text, busy.values())]
+    listed = {row.vm for row in rows}
+    is_steered = all(each.vm in busy for each in proposal.safeguards.forecasts if each.is_busy)
+    folded = [busy_text([*busy.values()])] if busy and is_steered else []
     return replace(
         proposal,
         overview=Overview(rows, proposal.node_rows, memory),
@@ -91,11 +93,10 @@ def _name_bystanders(proposal: AnyProposal) -> Iterator[Remark]:
 
 
 def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:
-    """Return the forecasts of the busy VMs that vmferry steers. The others keep their warning."""
+    """Return the forecasts of the busy VMs that vmferry steers. Any other keeps the warning."""
     safeguards = proposal.safeguards
     steered = safeguards.protected if proposal.context.policy.tune else ()
-    stalling = (each for each in safeguards.forecasts if each.may_stall and not each.option)
-    return {each.vm: each for each in stalling if each.vm in steered}
+    return {each.vm: each for each in safeguards.forecasts if each.is_busy and each.vm in steered}
 
 
 def _list_rows(

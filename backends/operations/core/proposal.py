@@ -183,10 +183,10 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """The part of it that stops no guest and overfills no node."""
 
     @property
-    def duration_s(self) -> tuple[float, float] | None:
+    def duration_s(self) -> float | None:
         """The forecast for all its live migrations. After each turn, the VMs come back."""
         total_s, ways = self.safeguards.total_s, 2 if self.in_turns else 1
-        return total_s and (ways * total_s[0], ways * total_s[1])
+        return total_s and ways * total_s
 
     @property
     def full_consent(self) -> Consent:

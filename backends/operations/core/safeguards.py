@@ -19,6 +19,7 @@ from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
 from backends.analysis.moves.estimate import (
     AUTO_CONVERGE,
     PARALLEL,
+    busy_text,
     estimate_text,
     estimate_total_s,
     fit_options,
@@ -41,9 +42,8 @@ from backends.operations.core.protection import BLOCK, needs_block, protections,
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.turns import Companions, describe_risks, find_companions, list_turns
 
-_MOST_FORECASTS = 3
 _OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which throttles the guest until the migration can finish",
+    AUTO_CONVERGE: "auto-converge, which throttles the guest if the migration needs that",
     PARALLEL: "parallel streams",
 }
 
@@ -84,7 +84,7 @@ class Safeguards(Struct, frozen=True):
     tied: frozenset[str] = frozenset()
     """All VMs that have a companion. No other move begins together with theirs."""
     forecasts: tuple[Estimate, ...] = ()
-    total_s: tuple[float, float] | None = None
+    total_s: float | None = None
     """From the first move to the last arrival."""
     notes: tuple[str, ...] = ()
     routine: tuple[str, ...] = ()
@@ -171,7 +171,7 @@ async def plan_safeguards(
         planned.append(safeguard)
     exposed = [vm.id for vm in vms if not _blocks_anyway(vm) and vm.id not in permanent]
     at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
-    doubtful = [each for each in forecasts if each.may_stall or each.option]
+    busy = [each for each in forecasts if each.is_busy]
     blocking = with_on_fail_block(cluster, [each.vm for each in planned if each.protect])
     alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)}
     in_turns = await choose_turns(backend, companions, denied)
@@ -187,15 +187,16 @@ async def plan_safeguards(
         companions=in_turns,
         tied=tied,
         forecasts=forecasts,
-        total_s=estimate_total_s(forecasts, alone, limit or at_once(cluster), tied),
+        total_s=estimate_total_s(forecasts, alone | tied, limit or at_once(cluster)),
         notes=(
-            *_summarize([each for each in forecasts if each not in doubtful]),
+            *(estimate_text(each) for each in forecasts if not (forecasts[1:] or each.option)),
             *_describe_tuning(planned),
             *(protection if permanent else ()),
         ),
         routine=(*(() if permanent else protection), _describe_steering(planned, obstacles)),
         warnings=(
-            *map(estimate_text, doubtful),
+            *([busy_text(busy)] if busy else ()),
+            *(estimate_text(each) for each in forecasts if each.option),
             *(
                 f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
                 for why, names in _group(at_risk)
@@ -378,13 +379,6 @@ def _override(vm: VM, safeguard: Safeguard) -> Command | None:
         timeout_s=safeguard.timeout_s,
         parameters=parameters,
     )
-
-
-def _summarize(forecasts: Sequence[Estimate]) -> list[str]:
-    if len(forecasts) <= _MOST_FORECASTS:
-        return [*map(estimate_text, forecasts)]
-    longest = max(forecasts, key=lambda each: each.duration_s[1] if each.duration_s else 0)
-    return [f"{estimate_text(longest)} (the longest of {len(forecasts)} migrations)"]
 
 
 def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:

@@ -8,6 +8,7 @@ import pytest
 
 from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.generator import remember_migration
 from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine
 from backends.journal.store import Journal
@@ -144,11 +145,14 @@ async def test_a_target_that_has_become_full_is_refused_and_the_next_plan_has_an
 async def test_the_forecast_of_a_rolling_reboot_is_that_of_its_moves_there_and_back(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
+    state, guest = backend.world.state, backend.world.guest("web1")
+    remember_migration(state, guest, "bravo", state.now - 60)
+    state.touch(guest)
+    await backend.refresh()
     context = Context(backend, journal)
     evacuation = await propose_evacuation(context, "charlie")
     reboot = await propose_reboot(context, await plan_rolling_reboot(backend, ["charlie"]))
     assert reboot.safeguards.forecasts == evacuation.safeguards.forecasts
-    assert reboot.duration_s == tuple(2 * each for each in evacuation.duration_s)
-    copies_s = [each.duration_s[0] for each in reboot.safeguards.forecasts]
-    assert reboot.duration_s[0] > 2 * max(copies_s)
+    assert reboot.duration_s == 2 * evacuation.duration_s
+    assert reboot.duration_s > 2 * max(each.expected_s for each in reboot.safeguards.forecasts)
     assert "there and back" in reboot.forecast[-1]

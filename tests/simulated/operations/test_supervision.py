@@ -94,7 +94,7 @@ def scene(backend, journal):
     return Scene(backend, journal)
 
 
-async def test_a_move_sends_what_was_shown_and_its_result_sharpens_the_next_forecast(scene):
+async def test_a_move_sends_what_was_shown_and_its_result_gives_the_next_plan_a_figure(scene):
     await scene.given()
     shown = await scene.plan()
     arrival = (await scene.run())[-1]
@@ -102,11 +102,21 @@ async def test_a_move_sends_what_was_shown_and_its_result_sharpens_the_next_fore
     sent = written_as_planned(scene.backend)
     assert sent == [*map(str, scene.proposal.commands)]
     assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
-    least_s, most_s = shown.forecasts[0].duration_s
-    assert least_s <= arrival.result.duration_s <= most_s
+    assert shown.forecasts[0].expected_s is None and "to copy" in shown.notes[0]
     back = await planned_move(scene.backend, VM, SOURCE, scene.journal)
     [forecast] = back.safeguards.forecasts
-    assert least_s < forecast.duration_s[0] <= arrival.result.duration_s
+    assert forecast.expected_s == pytest.approx(arrival.result.duration_s, rel=0.05)
+
+
+async def test_a_colleagues_migration_gives_the_next_plan_a_figure(scene):
+    await scene.given(memory_bytes=8000 * MiB, migration_speed_bytes_per_s=None)
+    world = scene.backend.world
+    world.execute(("crm_resource", "--move", "-r", "monitoring", "-N", "charlie"))
+    world.live_through(iter([60.0]))
+    await scene.backend.refresh()
+    [forecast] = (await scene.plan()).forecasts
+    real_s = (await scene.run())[-1].result.duration_s
+    assert forecast.expected_s == pytest.approx(real_s, rel=0.2)
 
 
 @pytest.mark.parametrize(("task", "node"), [("migrate_to", SOURCE), ("migrate_from", TARGET)])
@@ -239,7 +249,7 @@ async def test_a_move_that_cannot_be_protected_says_so_and_works(scene, obstacle
 async def test_a_read_only_vmferry_takes_no_sample(scene):
     scene.backend.writer = None
     [forecast] = (await scene.plan()).forecasts
-    assert forecast.duration_s and forecast.dirty_rate_bytes_per_s is None
+    assert forecast.copied_bytes and forecast.dirty_rate_bytes_per_s is None
 
 
 async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):

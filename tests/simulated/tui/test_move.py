@@ -11,6 +11,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
+from backends.model.migration import MigrationResult
 from backends.model.plan import Prediction
 from support.app_operator import BARS, at_the_app
 from support.app_scene import arrived, confirm, vm_of, writes
@@ -392,12 +393,13 @@ async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
+        journal.results.add(backend.cluster, MigrationResult("web2", "alpha", "bravo", 9, 8 << 30))
         await operator.pick_up("web1")
         await operator.type("bravo")
         await operator.until_sees("╰ takes ")
-        [(least, most)] = re.findall(r"takes (\d+)–(\d+) s", operator.screen_text())
+        [figure] = re.findall(r"takes about (\d+) s", operator.screen_text())
         await operator.press("enter")
-        pattern = rf"web1\D+{least}\D+{most} s"
+        pattern = rf"web1 takes about {figure} s"
         await operator.until(lambda: bool(re.search(pattern, operator.screen_text())), "planned")
         assert not writes(operator)
 

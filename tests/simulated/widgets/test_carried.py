@@ -6,6 +6,7 @@ import pytest
 
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from support.board_app import Hands, on_board
 from support.sample_clusters import make_cluster
 
@@ -48,9 +49,12 @@ async def test_the_slot_has_verdict_memory_and_forecast_and_hides_no_card() -> N
         await hands.press("m", *"node02")
         assert "… asking" in hands.lines()[place_of(hands, "╭ web01 · 1 GiB")[1] + 1]
         hands.board.show_verdicts({"node02": LIVE})
-        hands.board.show_estimates("node02", [Estimate("web01", "", "", duration_s=(5.2, 12.1))])
+        untimed = Estimate("web01", "", "", copied_bytes=1 << 29)
+        hands.board.show_estimates("node02", [untimed])
+        assert "512 MiB to copy" in hands.screen_text()
+        hands.board.show_estimates("node02", [replace(untimed, expected_s=12.1)])
         _, y = place_of(hands, "╭ web01 · 1 GiB")
-        for line, text in enumerate(("✔ LIVE", "36→37/256 GiB", "takes 5–13 s"), y + 1):
+        for line, text in enumerate(("✔ LIVE", "36→37/256 GiB", "takes about 12 s"), y + 1):
             assert text in hands.lines()[line]
         assert place_of(hands, "● web02")[1] > y + 3, "it has made way"
         for card in hands.board.viewport.scene.columns[1].cards:

@@ -147,7 +147,9 @@ class ForecastSchema(Strict):
     source: str
     target: str
     finishes: bool | None
+    expected_s: float | None
     duration_s: tuple[float, float] | None
+    copied_bytes: int | None
     pause_ms: tuple[int, int] | None
     dirty_rate_bytes_per_s: int | None
 

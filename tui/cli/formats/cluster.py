@@ -24,7 +24,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.migration import Estimate, MigrationResult
+from backends.model.migration import TOLERANCE, Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
 from backends.model.record import Life, Record, describe_settings
 from backends.pacemaker.secrets import redact_xml
@@ -237,12 +237,17 @@ def migration_document(migration: Migration) -> Document:
 
 
 def forecast_document(forecast: Estimate) -> Document:
+    expected_s = forecast.expected_s
     return {
         "vm": forecast.vm,
         "source": forecast.source,
         "target": forecast.target,
         "finishes": forecast.finishes,
-        "duration_s": forecast.duration_s and list(forecast.duration_s),
+        "expected_s": expected_s,
+        "duration_s": None
+        if expected_s is None
+        else [round(expected_s / TOLERANCE, 1), round(expected_s * TOLERANCE, 1)],
+        "copied_bytes": forecast.copied_bytes,
         "pause_ms": forecast.pause_ms and list(forecast.pause_ms),
         "dirty_rate_bytes_per_s": forecast.dirty_rate_bytes_per_s,
     }

@@ -194,7 +194,7 @@ def eta_document(proposal: AnyProposal) -> dict[str, object]:
     if proposal.duration_s is None:
         is_idle = proposal.refusal is None and not proposal.safeguards.forecasts
         return {"eta_s": 0.0 if is_idle else None}
-    return {"eta_s": float(round(sum(proposal.duration_s) / 2))}
+    return {"eta_s": float(round(proposal.duration_s))}
 
 
 def actions_document(proposal: AnyProposal) -> dict[str, object]:
