@@ -160,7 +160,8 @@ def test_a_copy_that_fails_stops_the_round_and_its_guest_keeps_running(
         stopped = vmferry.run(*BEGIN, "alpha", at=at, then=fail_copy, code=FAILED)
         assert "keeps running on alpha" in stopped.said and "reboot" not in stopped.sent
         vmferry.run(*CONTINUE)
-    assert plan_of(vmferry.run(*BEGIN, "--dry-run"))["eta_s"], "migrations have been measured"
+    forecasts = plan_of(vmferry.run(*BEGIN, "--dry-run"))["forecasts"]
+    assert any(each["expected_s"] for each in forecasts), "migrations have been measured"
 
 
 def test_no_second_node_goes_into_standby_after_a_colleagues(
