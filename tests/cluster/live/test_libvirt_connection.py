@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
 from backends.model.errors import VmferryError
+from backends.operations.core.guests import take_census, take_quick_census
 from lab import Lab
 from support.waiting import until
 
@@ -64,3 +66,12 @@ async def test_the_used_memory_comes_with_the_first_answer_of_libvirt(connect):
             if len(sampled) == 3:
                 break
         assert sum("meminfo" in each.command for each in backend.commands.sent) == 3
+
+
+async def test_the_open_connections_tell_the_same_guests_as_the_probes(connect):
+    async with connect() as backend:
+        await backend.with_domains()
+        nodes = [node.name for node in (await backend.settled(within_s=30)).nodes]
+        with patch.object(backend, "examine", side_effect=AssertionError):
+            quick = await take_quick_census(backend, nodes)
+        assert quick == await take_census(backend, nodes) and "web1" in quick.domains["alpha"]
