@@ -44,6 +44,7 @@ from backends.operations.evacuation.rules import (
 )
 from backends.operations.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining, list_unmet
+from backends.operations.evacuation.width import choose_at_once
 from backends.operations.move.queue import MoveQueue
 
 _FATES = {Outcome.REBOOT: Fate.RESTARTS, Outcome.STOP: Fate.STOPS, Outcome.STAY: Fate.STAYS}
@@ -82,7 +83,10 @@ async def propose_evacuation(
     alone = await find_tied(backend, [move.vm for move in plan.moves])
     alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
     vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
-    plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
+    plan = replace(plan, vms=tuple(vms))
+    if at_once is None and way is EvacuationWay.VM_BY_VM:
+        at_once = await choose_at_once(context, plan)
+    plan = replace(plan, at_once=at_once or plan.at_once)
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
     if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
         return await whole

@@ -10,6 +10,7 @@ import pytest
 
 from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.generator import remember_migration
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
@@ -196,6 +197,36 @@ async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
     assert rebooted(backend, before) == set()
     assert not in_standby(backend, "charlie")
     assert place(backend, "files") == "charlie"
+
+
+@pytest.mark.parametrize(
+    ("limit", "is_measured", "timeout_s", "dirty_mib_per_s", "at_once"),
+    [
+        (None, True, 3600, 0, 4),
+        (2, True, 3600, 0, 2),
+        (None, False, 3600, 0, 2),
+        (None, True, 30, 0, 2),
+        (None, True, 3600, 90, 2),
+    ],
+)
+async def test_more_vms_migrate_at_once_only_if_cluster_and_line_allow_it(
+    backend, journal, limit, is_measured, timeout_s, dirty_mib_per_s, at_once
+):
+    state = backend.world.state
+    state.migration_limit = limit
+    for guest in map(backend.world.guest, running_on(backend, "charlie")):
+        guest.migrate_to_timeout_s = timeout_s
+        guest.dirty_rate_bytes_per_s = dirty_mib_per_s << 20
+        if is_measured:
+            remember_migration(state, guest, "alpha", state.now - 3600)
+        state.touch(guest)
+    await backend.refresh()
+    proposal = await propose_evacuation(Context(backend, journal), "charlie")
+    assert proposal.at_once == at_once
+    if at_once > 2:
+        before = boots(backend)
+        await confirm_and_run(proposal)
+        assert in_standby(backend, "charlie") and boots(backend) == before
 
 
 async def test_failure_stops_evacuation_and_remaining_vms_stay(

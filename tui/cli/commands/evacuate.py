@@ -51,7 +51,7 @@ from tui.cli.session import Session
     type=click.IntRange(min=1),
     metavar="N",
     help="How many VMs with on-fail=block migrate in parallel. "
-    "Default: the cluster's migration-limit, or 2.",
+    "Default: the cluster's migration-limit; without one 2, or up to 4 if the line bears that.",
 )
 @takes_change_options(yes="Do not ask. VMs that cannot migrate live, or do not fit, stay.")
 def evacuate(
