@@ -5,7 +5,13 @@ from __future__ import annotations
 from functools import partial
 
 from backends.model.cluster import Cluster
-from backends.operations.move.clear import find_abandoned, propose_clear, propose_clears
+from backends.model.errors import Refused
+from backends.operations.move.clear import (
+    find_abandoned,
+    propose_clear,
+    propose_clears,
+    require_no_record,
+)
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
 from tui.actions.move import DragBoard
@@ -40,8 +46,15 @@ class ClearAction:
     def objection(self, chosen: Selection) -> str | None:
         if (subject := CLEAR.subject(chosen)) is None:
             return NO_VM
-        suits = self.suits(self._runner.backend.cluster, chosen)
-        return None if suits else f"no move has left a constraint on {subject}"
+        cluster = self._runner.backend.cluster
+        if self.suits(cluster, chosen):
+            return None
+        try:
+            for name in CLEAR.names(chosen):
+                require_no_record(cluster, name)
+        except Refused as error:
+            return str(error)
+        return f"no move has left a constraint on {subject}"
 
     def begin(self, chosen: Selection) -> None:
         if reason := self.objection(chosen):

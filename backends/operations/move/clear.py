@@ -61,6 +61,7 @@ def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
 def require_no_record(cluster: Cluster, name: str) -> None:
     """Raise `Refused` if this resource has a record. One that is not abandoned yet may still be
     that of a vmferry that has just been killed."""
+    require_readable(cluster, name)
     if record := next((r for r in cluster.records if name in (r.resource, r.cause)), None):
         silence = span_text(ABANDONED_AFTER_S)
         raise Refused(

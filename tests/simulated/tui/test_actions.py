@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator
 
 import pytest
@@ -127,6 +128,26 @@ async def test_a_migration_is_aborted_and_the_guest_not_restarted(
     await table.confirm()
     assert place(backend, "web1") == home and boots(backend) == before
     assert not table.ui.alarms
+
+
+@pytest.mark.parametrize("marked", [(), ("web1", "web2")])
+async def test_clearing_names_the_record_of_a_vmferry_that_was_just_killed(
+    table: Table, backend: SimulatedBackend, marked: tuple[str, ...]
+) -> None:
+    state, guest = backend.world.state, backend.world.guest("web1")
+    record = {
+        "vmferry-run": "3fa9c2d1",
+        "vmferry-by": "anna@jump1",
+        "vmferry-since": "yesterday",
+        "vmferry-set-1": "on-fail=block op=web1-migrate_to",
+    }
+    guest.on_fail, state.records = "block", {"web1": {"vmferry-web1-3fa9c2d1": record}}
+    state.signs["3fa9c2d1"] = math.inf
+    state.touch(guest)
+    await backend.refresh()
+    ClearAction(table.runner, table.board).begin(Selection(vm="web1", marked=frozenset(marked)))
+    [said] = table.ui.said
+    assert "web1 has on-fail=block" in said and "repeat this after 20 s" in said
 
 
 async def test_constraints_are_cleared_where_there_are_any(
