@@ -201,7 +201,10 @@ async def test_start_does_without_a_node_only_on_request(site):
     ended = await site.vmferry("start-cluster --wait 20s --yes", 1)
     assert "waiting for charlie" in ended.last_line
     assert not any(host.online for host in site.state.hosts.values())
-    await site.vmferry("start-cluster --without charlie --yes")
+    said = (await site.vmferry("start-cluster --without charlie --yes --verbose")).output["stderr"]
+    reasons = said.count("charlie is not waited for, so Pacemaker will choose the node")
+    assert reasons == [*before.values()].count("charlie") > 0
+    assert "waiting for Pacemaker on alpha and bravo" in said
     assert site.places().keys() == before.keys()
     assert [each.node for each in site.state.fenced] == ["charlie"]
     site.world.boot("charlie")

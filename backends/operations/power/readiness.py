@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.text import some_of
 from backends.operations.power.edits import is_cloned, list_homes
 from backends.operations.power.nodes import list_members
 from backends.operations.reboot.rejoin import has_libvirt, list_promoted
@@ -58,7 +59,7 @@ def list_outside(cluster: Cluster, names: Collection[str]) -> list[str]:
 
 def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:
     if outside := list_outside(cluster, {*names} & {*list_members(cluster)}):
-        return [f"Pacemaker on {name}" for name in outside]
+        return [f"Pacemaker on {some_of(outside)}"]
     has_quorum = cluster.quorum or cluster.no_quorum_policy == "ignore"
     if cluster.stale_pacemaker() or cluster.dc is None or not has_quorum:
         return ["quorum"]

@@ -161,9 +161,19 @@ def _list_rows(
     disabled, misfits = edits.list_disabled(cluster), {row.vm: row for row in plan.misfits}
     for vm in cluster.vms:
         if vm.id in disabled and vm.id in plan.homes:
-            yield misfits.get(vm.id) or Row(vm.id, Fate.STARTS, target=targets.get(vm.id))
+            target = targets.get(vm.id)
+            why = _explain_displacement(plan, plan.homes[vm.id], target)
+            yield misfits.get(vm.id) or Row(vm.id, Fate.STARTS, target=target, why=why)
         elif vm.is_disabled and vm.id not in disabled:
             yield Row(vm.id, Fate.STAYS, why="was stopped before the shutdown")
+
+
+def _explain_displacement(plan: StartPlan, home: str, target: str | None) -> str:
+    if target == home:
+        return ""
+    state = "is not waited for" if home in plan.options.without else "cannot run VMs now"
+    choice = "" if target else ", so Pacemaker will choose the node"
+    return f"{home} {state}{choice}"
 
 
 def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
