@@ -45,6 +45,7 @@ def _is_bearable(vms: Sequence[VM], estimates: Sequence[Estimate]) -> bool:
         (estimate := by_vm[vm.id]).finishes
         and estimate.worst is not None
         and not estimate.worst.stalls
+        and vm.migrate_to_timeout_s is not None
         and fit_timeout_s(vm, estimate) is None
         and AUTO_CONVERGE not in fit_options(vm, estimate)
         for vm in vms

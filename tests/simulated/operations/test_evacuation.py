@@ -206,12 +206,15 @@ async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
         (2, True, 3600, 0, 2),
         (None, False, 3600, 0, 2),
         (None, True, 30, 0, 2),
+        (None, True, None, 0, 2),
         (None, True, 3600, 90, 2),
     ],
 )
 async def test_more_vms_migrate_at_once_only_if_cluster_and_line_allow_it(
-    backend, journal, limit, is_measured, timeout_s, dirty_mib_per_s, at_once
+    backend, journal, monkeypatch, limit, is_measured, timeout_s, dirty_mib_per_s, at_once
 ):
+    # Without a timeout it is then not known, as if a rule decided it.
+    monkeypatch.setattr("backends.clusters.simulated.snapshot.DEFAULT_TIMEOUT_S", None)
     state = backend.world.state
     state.migration_limit = limit
     for guest in map(backend.world.guest, running_on(backend, "charlie")):
