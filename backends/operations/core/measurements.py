@@ -100,20 +100,20 @@ async def sample_guests(backend: Backend, vms: Sequence[VM]) -> None:
     """Ask ahead what the forecasts of these VMs will need, whatever their targets."""
     nodes = [node.name for node in backend.cluster.nodes if node.can_host]
     trips = [(vm, node) for vm in vms for node in nodes if node != vm.node]
-    await _sample(backend, trips, list_copies(backend.cluster, (), _find_route))
+    copies = list_copies(backend.cluster, (), _find_route)
+    await _ask(backend, trips, list_references(copies, backend.cluster))
 
 
-async def _sample(
-    backend: Backend, trips: Sequence[Trip], copies: Sequence[Copy]
-) -> list[GuestSample]:
+async def _ask(
+    backend: Backend, trips: Sequence[Trip], references: Mapping[str, Sequence[VM]]
+) -> Mapping[_Key, tuple[float, str]]:
     """Ask each source, in one command, what it has not said lately. It takes a second to sample the
     dirty rates; a read-only backend does without them."""
     # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.checks.resource.timeouts import link_bytes_per_s, link_probe
+    from backends.doctor.checks.resource.timeouts import link_probe
 
     oldest = time.monotonic() - SAMPLE_HOLDS_S
     known = {key: each for key, each in _answers.get(backend, {}).items() if each[0] > oldest}
-    references = list_references(copies, backend.cluster)
     guests, links = defaultdict[str, dict[_Key, VM]](dict), defaultdict[str, set[_Key]](set)
     for vm, target in trips:
         if (key := _guest_key(vm)) not in known:
@@ -130,6 +130,16 @@ async def _sample(
             answer = facts.outputs.get(name, NO_ANSWER).stdout
             known |= dict.fromkeys(asked, (time.monotonic(), answer))
     _answers[backend] = known
+    return known
+
+
+async def _sample(
+    backend: Backend, trips: Sequence[Trip], copies: Sequence[Copy]
+) -> list[GuestSample]:
+    from backends.doctor.checks.resource.timeouts import link_bytes_per_s
+
+    references = list_references(copies, backend.cluster)
+    known = await _ask(backend, trips, references)
     parse = lru_cache(_parse_domstats)
 
     def read(vm: VM, target: str) -> GuestSample:

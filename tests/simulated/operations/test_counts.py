@@ -9,6 +9,7 @@ import pytest
 from backends.audit.impact import audit_moves
 from backends.model.audit import PlannedMoves
 from backends.model.commands import move
+from backends.operations.core import measurements
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.move.proposal import propose_move
@@ -54,3 +55,11 @@ async def test_the_audit_of_a_plan_asks_for_the_quorum_once(backend):
     backend.examine = counted
     await audit_moves(backend, PlannedMoves({"web1": "bravo"}, (move("web1", "bravo"),)))
     assert asked.count(QUORUM) == 1
+
+
+async def test_sampling_ahead_parses_nothing(backend, monkeypatch):
+    """It covers each VM with each node, of which a plan needs only one."""
+    parsed = []
+    monkeypatch.setattr(measurements, "_parse_domstats", lambda text: parsed.append(text) or {})
+    await measurements.sample_guests(backend, [vm for vm in backend.cluster.vms if vm.node])
+    assert not parsed
