@@ -60,6 +60,8 @@ class Resource(Struct, frozen=True):
     is_own_agent: bool = False
     """Whether vmferry knows its agent as one for VMs, or the site has named it as one."""
     is_monitored: bool = True
+    domain: str | None = None
+    """Its name, if a parameter has it. That of a `VM` may come from libvirt instead."""
 
     @property
     def is_vm(self) -> bool:
@@ -188,6 +190,7 @@ def _resources(
             agent=agent,
             parameters=dict(read_parameters(primitive, given, agents)) if is_vm else given,
             meta=primitive.meta(),
+            domain=agents.domain_name(agent, given) if is_vm else None,
             utilization=primitive.utilization(),
             operations={
                 name: primitive.operation(name)

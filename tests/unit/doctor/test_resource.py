@@ -91,6 +91,13 @@ def test_an_agent_that_looks_like_a_vm_is_named() -> None:
     assert finding.state is State.WARNING and "dom is run by ocf:heartbeat:Xen" in finding.seen
 
 
+def test_an_agent_that_names_no_domain_is_reported_although_libvirt_has_found_it() -> None:
+    own = Resource("web1", "ocf:site:VirtualDomain")
+    assert "no known parameter" in only(config.judge, make(vms=[(vm(), own)]), "agent").seen
+    named = make(vms=[(vm(), replace(own, domain="web1"))])
+    assert not [each for each in config.judge(named) if each.check == "agent"]
+
+
 def test_a_cluster_without_vms() -> None:
     assert only(config.judge, make(vms=()), "agent").state is State.NOT_USED
 

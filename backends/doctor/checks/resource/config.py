@@ -56,7 +56,7 @@ def _looks_like_a_vm(resource: Resource) -> bool:
 
 def _judge_agent(vm: VM, resource: Resource) -> Iterator[Finding]:
     """A site's own VM agent may have other parameters than VirtualDomain."""
-    if resource.config or vm.domain or vm.orphan:
+    if resource.config or resource.domain or vm.orphan:
         return
     yield Finding(
         Topic.RESOURCE,
