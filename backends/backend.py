@@ -48,6 +48,7 @@ from backends.writer import CommandResult as CommandResult
 from backends.writer import Writer
 
 if TYPE_CHECKING:
+    from backends.domain.model import Domain
     from backends.model.audit import Loss, PlannedMoves, Responses
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
@@ -86,6 +87,8 @@ class Backend(ABC):
         self.commands = CommandLog()
         self.drbd_disks: dict[str, DrbdDisks] = {}
         """By VM, as the doctor last saw them. A VM whose disks are not known is left out."""
+        self.described_guests: dict[str, Domain] = {}
+        """By VM, as the doctor last saw them. They only tell it which probes to send early."""
         self.accepts_shutdown = False
         """Whether `open` accepts a cluster that was shut down, and where Pacemaker runs nowhere.
         The state is then stale, and comes from the CIB that a node has saved."""

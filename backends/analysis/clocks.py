@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from backends.model.findings import Facts, Probe
 
-CLOCK = Probe.of("clock", "date", "+%s.%N")
+CLOCK = Probe.of("clock", "date", "+%s.%N", is_quick=True)
 
 
 class ClockOffset(NamedTuple):

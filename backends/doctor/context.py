@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 from backends.analysis.constraints import deliberate_bans
 from backends.analysis.hosts import why_cannot_host
 from backends.doctor.resources import CibResources, Resource
+from backends.domain.model import Domain
 from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, VMState
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
@@ -45,6 +46,9 @@ class CheckContext:
     """The cluster state at the end of the examination, when libvirt has answered too."""
     new_vm: str | None = None
     """A VM whose resource has not been created yet."""
+    expected_guests: Mapping[str, Domain] = field(default_factory=dict)
+    """The guests as an earlier examination saw them, by VM. They stand in for libvirt's answers, to
+    guess the probes of the second round. Nothing is judged with them."""
     _parsed: dict[tuple[object, Hashable], Any] = field(default_factory=dict, repr=False)
     """Shared with the copies that later rounds make."""
 
@@ -63,6 +67,17 @@ class CheckContext:
             node.name
             for node in self.cluster.nodes
             if node.state not in LOST and node.kind is not NodeKind.GUEST
+            if self.concerns(node.name)
+        )
+
+    def concerns(self, node: str) -> bool:
+        """Whether the examination is of all migrations, or of one from or to this node."""
+        return not self.targets_asked or node in self._ends
+
+    @cached_property
+    def _ends(self) -> frozenset[str | None]:
+        return frozenset(self.targets_asked.values()).union(
+            *((vm.node, *vm.nodes) for vm in self.cluster.vms)
         )
 
     def others(self, node: str) -> tuple[str, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import shlex
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
@@ -39,6 +40,7 @@ from backends.model.findings import (
     NO_ANSWER,
     Code,
     Doubt,
+    Facts,
     Finding,
     GuestDevices,
     GuestDisk,
@@ -90,11 +92,37 @@ async def _examine(backend: Backend) -> Report:
             context, predictions=predictions, not_predicted=missing, sampled=backend.cluster
         )
         report = await effort.of(partial(judge, context))
-        backend.drbd_disks.update(list_drbd_disks(context))
+        remember(backend, context)
         return replace(report, worked_s=effort.worked_s)
     finally:
         predicting.cancel()
         sampling.cancel()
+
+
+async def examine_moves(backend: Backend, targets: Mapping[str, str]) -> Report:
+    """Run the checks for these moves alone, on their sources and targets. `targets`: node by VM.
+
+    The report says nothing about any other move. The scheduler is not asked, since a plan does that
+    itself. Raises what `Backend.configuration` raises.
+    """
+    cib = await backend.configuration()
+    configuration = await run_in_thread(parse_configuration, cib, backend.agents)
+    vms = tuple(vm for vm in backend.cluster.vms if vm.id in targets)
+    context = CheckContext(replace(backend.cluster, vms=vms), configuration, targets_asked=targets)
+    checks = [check for check in CHECKS if check is not dependencies.CHECK]
+    context, _ = await asyncio.gather(
+        probe_nodes(backend, context, (_COMMON, *checks), CpuMeter()), backend.settled()
+    )
+    context = replace(context, sampled=backend.cluster)
+    report = await run_in_thread(judge, context, checks)
+    remember(backend, context)
+    return report
+
+
+def remember(backend: Backend, context: CheckContext) -> None:
+    """Keep what later checks of the same guests begin with."""
+    backend.drbd_disks.update(list_drbd_disks(context))
+    backend.described_guests.update(domains(context))
 
 
 async def examine_vm(
@@ -119,23 +147,43 @@ async def probe_nodes(
     effort: CpuMeter,
     limit_s: int | None = None,
 ) -> CheckContext:
-    """The context with the answers of all rounds. `limit_s` replaces the probes' own limits."""
+    """The context with the answers of all rounds. `limit_s` replaces the probes' own limits.
+
+    For guests that were examined before, the first round also has the probes that the second will
+    probably need. That one then asks only for what has changed. The answer to a wrong guess is
+    dropped.
+    """
     last = [replace(check, further_probes=check.last_probes) for check in checks]
+    known = backend.described_guests
+    expected = {vm.id: known[vm.id] for vm in context.cluster.vms if vm.id in known}
+    asked: dict[str, dict[str, Probe]] = defaultdict(dict)
+    needed: dict[str, set[str]] = defaultdict(set)
     for asking, further in ((checks, False), (checks, True), (last, True)):
-        probes = await effort.of(partial(probes_by_node, context, asking, further=further))
-        if asking is last and not probes:
-            break
-        if limit_s is not None:
-            probes = {
-                node: tuple(replace(probe, limit_s=limit_s) for probe in its)
-                for node, its in probes.items()
-            }
+        wanted = await effort.of(partial(probes_by_node, context, asking, further=further))
+        for node, its in wanted.items():
+            needed[node].update(each.name for each in its)
+        if expected and context.targets_asked and not further:
+            answering = {node: Facts(node) for node in context.nodes}
+            guess = replace(context, facts=answering, expected_guests=expected)
+            likely = await effort.of(partial(probes_by_node, guess, checks, further=True))
+            wanted = {node: (*likely.get(node, ()), *its) for node, its in wanted.items()}
+        probes = {}
+        for node, its in wanted.items():
+            if new := {each.name: each for each in its if asked[node].get(each.name) != each}:
+                asked[node] |= new
+                probes[node] = [replace(p, limit_s=limit_s or p.limit_s) for p in new.values()]
+        if further and not probes:
+            continue
         answers = dict(await backend.examine(probes))
         for node, facts in answers.items():  # what was cut off counts as late
             unanswered = {probe.name: NO_ANSWER for probe in probes[node]}
             answers[node] = replace(facts, outputs={**unanswered, **facts.outputs})
         context = context.with_facts(answers)
-    return context
+    kept = {
+        node: replace(facts, outputs={n: o for n, o in facts.outputs.items() if n in needed[node]})
+        for node, facts in context.facts.items()
+    }
+    return replace(context, facts=kept)
 
 
 async def _predict(
@@ -186,7 +234,8 @@ def _with_own_hypervisor(context: CheckContext, probe: Probe) -> Probe:
     own = hypervisor_of(context)
     if own == LOCAL_QEMU or LOCAL_QEMU not in probe.script:
         return probe
-    return replace(probe, script=probe.script.replace(LOCAL_QEMU, shlex.quote(own)))
+    calls = tuple(tuple(own if w == LOCAL_QEMU else w for w in call) for call in probe.calls)
+    return replace(probe, script=probe.script.replace(LOCAL_QEMU, shlex.quote(own)), calls=calls)
 
 
 def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
@@ -279,7 +328,7 @@ def _widen_scope(context: CheckContext, finding: Finding) -> Finding:
 
 def _absent(context: CheckContext) -> Iterator[Finding]:
     """Nodes that were not examined or did not answer, and those where the login is not root's."""
-    for node in context.cluster.nodes:
+    for node in (each for each in context.cluster.nodes if context.concerns(each.name)):
         facts = context.facts.get(node.name)
         silent = Finding.of_silence("", node.name)
         if node.kind is NodeKind.GUEST:

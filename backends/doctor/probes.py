@@ -22,20 +22,22 @@ from backends.model.text import with_reason
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import parse
 
-OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release")
+OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release", is_quick=True)
 CAPABILITIES = Probe.of("capabilities", "virsh", "-c", "qemu:///system", "capabilities")
 VERSION = Probe.of("storage qemu", "virsh", "-c", "qemu:///system", "version")
 DOMAINS = "domains"
 """Name of the probe for the live XML of the VMs' domains on a node: one document for each."""
-_DUMP = r"""
+QUIET_VIRSH = ("virsh", "-q", "-c", "qemu:///system")
+_DUMP_ALL = r"""
+names=$(virsh -q -c qemu:///system list --name) || exit
 words=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/dumpxml '&';/p")
 if [ -n "$words" ]; then virsh -q -c qemu:///system "$words"; fi
 """
+"""For a node on which the name of a VM's domain is not known yet."""
 MIGRATABLE = "migratable XML"
 _WITHOUT_SECRETS = shlex.join(("sed", "s/ passwd='[^']*'//; /<cookie /d"))
 """`--migratable` implies `--security-info`. Passwords are removed before they leave the node."""
-_ALL_NAMES = "names=$(virsh -q -c qemu:///system list --name) || exit"
-USER = Probe.of("user", "id", "-u")
+USER = Probe.of("user", "id", "-u", is_quick=True)
 PROCESSES = Probe.of("processes", "ps", "-eo", "pid=,comm=,args=")
 
 T = TypeVar("T")
@@ -48,8 +50,11 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def domain_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Get the live XML of the VMs' domains on one node."""
-    if names := names_of_domains(context, node):
-        yield Probe(DOMAINS, f"{names}{_DUMP}")
+    names = [vm.domain for vm, _ in context.vms if vm.node == node]
+    if None in names:
+        yield Probe(DOMAINS, _DUMP_ALL)
+    elif known := [*filter(None, names)]:
+        yield Probe.of_each(DOMAINS, ((*QUIET_VIRSH, "dumpxml", "--domain", n) for n in known))
     if files := _files_to_name(context):
         yield Probe.of("domain names", *config_names.command(files))
 
@@ -68,19 +73,6 @@ def migratable_domain(context: CheckContext, vm: VM) -> Domain | None:
     return context.parse_once(parse_domains, output.stdout).get(name_of_domain(context, vm))
 
 
-def names_of_domains(context: CheckContext, node: str) -> str | None:
-    """Shell code that sets `names` to the domains of the VMs on this node, one per line.
-
-    If one of these names is not known yet, the code lists all running domains. `None` if no VM runs
-    there.
-    """
-    names = [vm.domain for vm, _ in context.vms if vm.node == node]
-    if None in names:
-        return _ALL_NAMES
-    lines = "\n".join(filter(None, names))
-    return f"names={shlex.quote(lines)}" if names else None
-
-
 @cached_per_context
 def _files_to_name(context: CheckContext) -> list[str]:
     """The config files of VMs whose domain name is missing in the cluster state."""
@@ -90,7 +82,7 @@ def _files_to_name(context: CheckContext) -> list[str]:
 @cached_per_context
 def domains(context: CheckContext) -> Mapping[str, Domain]:
     """Return the running guest of each VM, if libvirt on the VM's node described it."""
-    found: dict[str, Domain] = {}
+    found = dict(context.expected_guests)
     described = {
         node: context.parse_once(parse_domains, context.output(node, DOMAINS).stdout)
         for node in context.nodes

@@ -12,9 +12,8 @@ from functools import partial
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.doctor.check import Check
-from backends.doctor.checks.storage.suite import list_drbd_disks
 from backends.doctor.context import CheckContext
-from backends.doctor.examine import CpuMeter, judge, probe_nodes
+from backends.doctor.examine import CpuMeter, judge, probe_nodes, remember
 from backends.doctor.probes import USER, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
@@ -65,7 +64,7 @@ async def check_migrations(
         backend, context, (common, *_RECHECKS), CpuMeter(), patience * _LIMIT_S
     )
     report = await run_in_thread(partial(judge, context, _RECHECKS))
-    backend.drbd_disks.update(list_drbd_disks(context))
+    remember(backend, context)
     if last is None:
         return report
     valid = (each for each in last.findings if not _is_superseded(each, context, report))

@@ -41,44 +41,69 @@ LC_ALL=C PATH=$PATH:/usr/sbin:/sbin; export LC_ALL PATH; unset DISPLAY SSH_ASKPA
 umask 077
 read -r began _ </proc/uptime || began=0
 {TEMPORARY_DIRECTORY}
-trap : ALRM
+ticks=0
+trap 'ticks=$((ticks + 1))' ALRM
 ulimit -c 0; ulimit -f {MOST_BYTES // 512}
 """
 
-# A healthy node runs mktemp, mkfifo and nproc within one step of /proc/uptime, or at most two.
-# Each line in the pipe lets one probe start. Each line on stderr tells the caller to wait on.
-_TURNS = r"""mkfifo "$dir/turns" && exec 8<>"$dir/turns" || exec 8<>/dev/null
-cpus=$(nproc 2>/dev/null) || cpus=2
+# A healthy node runs mktemp and nproc within one step of /proc/uptime.
+# Each tick interrupts `wait`, and its line on stderr tells the caller to wait on.
+_TICKS = r"""cpus=$(nproc 2>/dev/null) || cpus=2
 read -r now _ </proc/uptime || now=0
-slow=$((${{now%.*}}${{now#*.}} - ${{began%.*}}${{began#*.}} - 1))
+slow=$(((${{now%.*}}${{now#*.}} - ${{began%.*}}${{began#*.}}) * 3 / 2 - 1))
 slow=$((slow < {least} ? {least} : slow > {most} ? {most} : slow))
-i=0
-while [ $i -lt $((2 * cpus + 2)) ]; do echo; i=$((i + 1)); done >&8
 (
-  while (exec sleep $(({tick} * slow)) 2>/dev/null) && [ -d "$dir" ]; do
-    printf '{more}' >&8; echo >&2
+  while (exec sleep $(({tick} * slow)) 2>/dev/null) && [ -d "$dir" ] && kill -s ALRM $$; do
+    echo >&2
   done
 ) </dev/null >/dev/null & ticker=$!
 """
 
 # The stdin of a probe is an empty file that is named after it. A process is stuck if it still has
 # that file when both the directory and its group's leader, timeout(1), are gone.
-_RUN = r"""stuck=$(
-  stat -c %N /proc/[0-9]*/fd/0 2>/dev/null | grep -F '.probe (deleted)' |
-  while IFS=/ read -r _ _ pid link; do
-    read -r state <"/proc/$pid/stat" || continue
-    set -- ${state##*) }
-    [ -d "/proc/$3" ] || echo "$pid/${link##*/} "
-  done | tr -d '\n'
-)
-run() {
-  case $stuck in *"/$1.probe"*)
-    pid=${stuck%%"/$1.probe"*}
-    echo "not asked, since process ${pid##* } of an earlier check is stuck" >&2
-    return 124
-  esac
-  timeout -k 1 "$2" sh -c "$3" <>"$dir/$1.probe" 8>&-
+#
+# `running` lists the jobs as NAME:PID. `reap` waits for the first, and puts it off at a tick. Bash
+# can lose the status of a child if a signal comes at the same time; it complains then.
+_JOBS = r"""
+find /proc/[0-9]*/fd/0 -lname '*.probe (deleted)' -printf '%p %l\n' >"$dir/left" 2>/dev/null
+stuck='' running='' put_off=''
+while IFS=/ read -r _ _ pid link; do
+  read -r state <"/proc/$pid/stat" || continue
+  group=${state##*) }; group=${group#* * }
+  [ -d "/proc/${group%% *}" ] || stuck="$stuck$pid/${link##*/} "
+done <"$dir/left" 2>/dev/null
+skip() {
+  : >"$dir/$1.out"; printf '%s\n' "$3" >"$dir/$1.err"; echo "$2" >"$dir/$1.rc"
+  return 1
 }
+start() {
+  case $stuck in *"/$2.probe"*)
+    pid=${stuck%%"/$2.probe"*}
+    skip "$1" 124 "not asked, since process ${pid##* } of an earlier check is stuck"
+    return
+  esac
+  timeout -k 1 "$3" sh -c "$4" <>"$dir/$2.probe" >"$dir/$1.out" 2>"$dir/$1.err" &
+  running="$running$1:$! "
+}
+reap() {
+  job=${running%% *} running=${running#* } before=$ticks
+  wait "${job#*:}" 2>"$dir/lost"
+  rc=$?
+  if [ $rc = 142 ] && [ $ticks != "$before" ]; then put_off="$put_off$job "; return 1; fi
+  [ $rc = 127 ] && [ -s "$dir/lost" ] || echo $rc >"$dir/${job%:*}.rc"
+}
+reap_all() {
+  last=$((ticks + $1))
+  while running="$running$put_off" put_off=''; [ -n "$running" ]; do
+    job=${running%% *}
+    if [ $ticks -ge $last ] && kill -0 "${job#*:}" 2>/dev/null; then
+      running=${running#* }
+    else
+      reap
+    fi
+  done
+}
+read_status() { [ -e "$dir/$1.rc" ] && read -r rc <"$dir/$1.rc" || rc=none; }
 """
 
 # Unlike stat(2), statfs(2) is not answered from the client's cache. With the `:` after it,
@@ -86,53 +111,61 @@ run() {
 _MOUNTS = r"""names() {{
   case " $2 " in *[\ \'\"=]"$1"[/\ \'\"\;]*) ;; *) return 1 ;; esac
 }}
-findmnt -ln -o MAJ:MIN,FSTYPE,SOURCE,TARGET -t {types} 2>/dev/null | {{
-  while read -r device type source target; do
-    names "$target" "$*" || continue
-    export target
-    {{
-      run "$device" $(({limit} + slow)) 'stat -f -- "$target"; :'
-      [ $? != 124 ] || printf '%s\n' "$type $source $target" >>"$dir/hung"
-    }} </dev/null >/dev/null 2>&1 &
+n=0
+while read -r _ _ device _ target rest; do
+  rest=${{rest#* - }}; type=${{rest%% *}}; rest=${{rest#* }}; source=${{rest%% *}}
+  case $type in {types}) ;; *) continue ;; esac
+  while [ "${{target#*\\040}}" != "$target" ]; do
+    target="${{target%%\\040*}} ${{target#*\\040}}"
   done
-  wait
-}}
+  names "$target" "$*" || continue
+  export target
+  start "m$n" "$device" $(({limit} + slow)) 'stat -f -- "$target"; :'
+  printf '%s\n' "m$n $type $source $target"
+  n=$((n + 1))
+done </proc/self/mountinfo >"$dir/named"
+reap_all $(({limit} + {grace} + 1))
+while read -r job mount; do
+  read_status "$job"
+  case $rc in 124 | 137 | none) printf '%s\n' "$mount" ;; esac
+done <"$dir/named" >"$dir/hung"
 """
 
-_EACH = r"""n=0
+# A job that is put off frees its turn, and adds another.
+_EACH = r"""has_any() {
+  for need; do
+    case $need in /*) [ -e "$need" ] ;; *) command -v "$need" >/dev/null ;; esac && return
+  done
+  [ $# = 0 ]
+}
+n=0 turns=$((2 * cpus + 2))
 while [ $# -gt 0 ]; do
-  read -r _ <&8
-  (
-    rc=
-    [ ! -e "$dir/hung" ] || while read -r type source target; do
-      names "$target" "$3" || continue
-      printf 'not asked, since %s (%s from %s) hangs\n' "$target" "$type" "$source" >&2
-      rc=124
-    done <"$dir/hung"
-    [ -n "$rc" ] || { run "$1" $(($2 * slow)) "$3"; rc=$?; }
-    echo $rc >"$dir/$n.rc"; echo >&8
-  ) </dev/null >"$dir/$n.out" 2>"$dir/$n.err" & all="$all $!"
+  hung=
+  while read -r type source target; do
+    names "$target" "$4" && hung="${hung:+$hung
+}not asked, since $target ($type from $source) hangs"
+  done <"$dir/hung"
+  if ! has_any $3; then
+    skip $n 127 "${3%% *}: not found"
+  elif [ -n "$hung" ]; then
+    skip $n 124 "$hung"
+  else
+    [ $turns -gt 0 ] || { reap && turns=1 || turns=2; }
+    start $n "$1" $(($2 * slow)) "$4" && turns=$((turns - 1))
+  fi
   n=$((n + 1))
-  shift 3
+  shift 4
 done
 """
 
-_TAIL = r"""(
-  i=0
-  while [ -d "$dir" ] && [ $i -lt $(({longest} * slow + {grace})) ]; do sleep 1; i=$((i + 1)); done
-  [ -d "$dir" ] && kill -s ALRM $$
-) </dev/null >/dev/null 2>&1 &
-wait $all
+_TAIL = r"""reap_all {ticks}
 kill -s KILL $ticker
 cd "$dir" || exit
 n=0
 finished=
 while [ $n -lt {count} ]; do
-  if [ -e $n.rc ] && read -r rc <$n.rc; then
-    finished="$finished $n.out $n.err"
-  else
-    rc=none
-  fi
+  read_status $n
+  [ "$rc" = none ] || finished="$finished $n.out $n.err"
   printf '%s ' "$rc"
   n=$((n + 1))
 done
@@ -155,26 +188,30 @@ _TIMED_OUT = frozenset({124, 137})
 def script(probes: Sequence[Probe], slowness: int = 1) -> bytes:
     """The input for `COMMAND`. `slowness`: by how much all limits are stretched at least."""
     limits = [ceil(stretch(probe.limit_s)) for probe in probes]
-    turns = _TURNS.format(
-        least=slowness, most=MOST_SLOWNESS, tick=ceil(stretch(1)), more=r"\n" * _MORE_EACH_TICK
-    )
-    words = (
-        f"{crc32(probe.script.encode())} {limit} {shlex.quote(probe.script)}"
-        for probe, limit in zip(probes, limits, strict=True)
-    )
+    tick_s, longest = ceil(stretch(1)), max(limits, default=0)
+    ticks = _TICKS.format(least=slowness, most=MOST_SLOWNESS, tick=tick_s)
+    words = (_list_words(probe, limit) for probe, limit in zip(probes, limits, strict=True))
     listed = " \\\n".join(("set --", *words)) + "\n"
-    longest = max(limits, default=0)
     mounts = _MOUNTS.format(
-        types=",".join(sorted(NETWORK)), limit=max(ceil(stretch(_MOUNT_S)), longest // 2)
+        types="|".join(sorted(NETWORK)),
+        limit=max(ceil(stretch(_MOUNT_S)), longest // 2),
+        grace=_GRACE_S,
     )
-    tail = _TAIL.format(longest=longest, grace=_GRACE_S, count=len(probes))
-    return "".join((_HEAD, turns, listed, _RUN, mounts, _EACH, tail)).encode()
+    tail = _TAIL.format(ticks=ceil((longest + _GRACE_S) / tick_s) + 1, count=len(probes))
+    return "".join((_HEAD, ticks, listed, _JOBS, mounts, _EACH, tail)).encode()
+
+
+def _list_words(probe: Probe, limit_s: int) -> str:
+    """Not every shell replaces itself with its only command."""
+    is_one_call = len(probe.calls) == 1 and probe.script == shlex.join(probe.calls[0])
+    words = (str(crc32(probe.script.encode())), str(limit_s), " ".join(probe.needs))
+    return shlex.join((*words, f"exec {probe.script}" if is_one_call else probe.script))
 
 
 def longest_s(probes: Sequence[Probe]) -> int:
     """Return the seconds that the probes take at the factor 1, even if all of them hang."""
     last_start_s = len(probes) // _MORE_EACH_TICK
-    return last_start_s + max((probe.limit_s for probe in probes), default=0) + _GRACE_S
+    return last_start_s + max((probe.limit_s for probe in probes), default=0) + _GRACE_S + 1
 
 
 def parse(answer: bytes, probes: Sequence[Probe]) -> dict[str, ProbeResult]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
@@ -311,11 +311,26 @@ class Probe(msgspec.Struct, frozen=True):
     name: str
     script: str
     limit_s: int = 8
+    needs: tuple[str, ...] = ()
+    """Programs, or paths in /proc and /sys. If the node has none of them, nothing is started, and
+    the result is that of a missing command."""
+    is_quick: bool = False
+    """Whether it cannot hang. It shares a shell with others then, so it must not call `exit`, or
+    print NUL."""
+    calls: tuple[tuple[str, ...], ...] = ()
+    """The words of its commands, if the script is nothing else."""
 
     @classmethod
-    def of(cls, name: str, *argv: str) -> Probe:
+    def of(cls, name: str, *argv: str, limit_s: int = 8, is_quick: bool = False) -> Probe:
         """A probe that consists of one command."""
-        return cls(name, shlex.join(argv))
+        return cls(name, shlex.join(argv), limit_s, argv[:1], is_quick, (argv,))
+
+    @classmethod
+    def of_each(cls, name: str, calls: Iterable[tuple[str, ...]]) -> Probe:
+        """A probe that runs all of these commands, and fails if one of them does."""
+        calls = tuple(calls)
+        lines = (f"{shlex.join(argv)} || status=$?" for argv in calls)
+        return cls(name, "\n".join(("status=0", *lines, "exit $status")), calls=calls)
 
 
 class ProbeResult(msgspec.Struct, frozen=True):

@@ -4,8 +4,8 @@ TEMPORARY_DIRECTORY = r"""
 dir=
 trap 'trap "" HUP INT PIPE TERM; [ -z "$dir" ] || rm -rf "$dir"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
-dir=$(trap '' HUP INT PIPE TERM; mktemp -d -p /dev/shm vmferry.XXXXXX 2>/dev/null || mktemp -d) ||
-  exit
+dir=$(trap '' HUP INT PIPE TERM; exec mktemp -d -p /dev/shm vmferry.XXXXXX 2>/dev/null) ||
+  dir=$(trap '' HUP INT PIPE TERM; exec mktemp -d) || exit
 """
 """The beginning of a script for a POSIX shell. The directory is `$dir`, in memory if the node has
 /dev/shm, and is deleted when the script ends.

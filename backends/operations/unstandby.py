@@ -187,7 +187,9 @@ async def find_displaced(backend: Backend, node: str) -> tuple[str, ...]:
 
 async def find_returns(context: Context, node: str, also: Iterable[str] = ()) -> dict[str, Verdict]:
     """Return the verdicts of those of `vms_away` that can migrate back live, and fit together."""
-    return (await _plan_returns(context, node, also))[0]
+    if not vms_away(context, node, also):
+        return {}
+    return (await _plan_returns(await with_report(context), node, also))[0]
 
 
 async def _plan_returns(

@@ -23,6 +23,6 @@ def record(profile: str) -> None:
 def _record_state(rack: Rack, profile: str, state: str) -> None:
     cib = f"<cib>\n{rack.alpha.run('cibadmin --query --scope configuration')}</cib>"
     context = replace(cases.context({}), configuration=parse_configuration(cib.encode()), facts={})
-    answers = recorder.ask(context, rack.ssh_config, [storage_probes] * 2)
+    answers = recorder.ask(context, rack.ssh_config, [storage_probes] * 3)
     recorder.store(MACHINES / profile, state, {"cib": cib.split("\n"), **answers})
     print(f"recorded {profile}: {state}", flush=True)

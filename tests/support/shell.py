@@ -35,11 +35,10 @@ MEANT = {
     "backends.audit.boot": "2012,2046",  # a word for each unit
     "backends.clusters.hypervisor.virsh": "2064",  # the trap is for the present $!
     "backends.clusters.live.polling": "3045",  # `read -t` only in bash
-    "backends.doctor.checks.guest.jobs": "2154",  # $names is set at run time
+    "backends.doctor.checks.guest.cpu": "2093",  # WORDS ends no here-document
     "backends.doctor.checks.network.certificate_files": "2086",  # a list of files
     "backends.doctor.checks.network.transport": "2119,2120",  # WORDS within a function
     "backends.doctor.checks.storage.drbd": "2015",
-    "backends.doctor.probes": "2154",  # $names is set at run time
     "backends.doctor.script": "2015,2016,2086",  # lists of processes and files; inner scripts
 }
 """The notes that a module is spared. A directive in its script would be sent to the nodes."""

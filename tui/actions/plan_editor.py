@@ -14,7 +14,7 @@ from backends.model.overview import NO_EDITS, Editable, PlanEdits
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import bytes_text
-from backends.operations.core.completion import advise
+from backends.operations.core.completion import advise, with_report
 from backends.operations.core.proposal import AnyProposal, Context, P, Proposal
 from backends.operations.core.steps import ProgressCallback, require_vm
 from backends.operations.fixes.fit import propose_fit
@@ -135,10 +135,11 @@ async def _list_targets(proposal: AnyProposal, name: str) -> list[Option]:
     vm = require_vm(backend.cluster, name)
     nodes = [node for node in backend.cluster.nodes if node.name != vm.node]
     verdicts = (await backend.preview_separately([name], [node.name for node in nodes]))[name]
+    context = await with_report(proposal.context)
     width = max((len(node.name) for node in nodes), default=0)
     options = [Option("As first proposed")]
     for node in nodes:
-        verdict = advise(proposal.context, verdicts[node.name])
+        verdict = advise(context, verdicts[node.name])
         free = node.free_huge_pages_bytes if vm.on_huge_pages else free_memory_bytes(node)
         text = styled(f"{node.name:<{width}}  {bytes_text(free):>8} free now  ")
         text += verdict_line(verdict.kind).text

@@ -17,10 +17,11 @@ from backends.backend import CommandResult
 from backends.clusters.live.transitions import simulate_states
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
+from backends.doctor import batches
 from backends.doctor import script as doctor_round
 from backends.model.audit import Loss, PlannedMoves, Responses
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError, is_denial
-from backends.model.findings import NOT_ASKED, Facts, Probe
+from backends.model.findings import NO_ANSWER, NOT_ASKED, Facts, Probe, ProbeResult
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
@@ -318,17 +319,26 @@ class Queries:
         asked_at = time.time()
         try:
             host = self._host_pool.host(node)
-            answer = await host.run(
-                doctor_round.COMMAND,
-                stdin=doctor_round.script(probes, host.pace.slowness),
-                timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
-            )
+            combined = batches.combine(probes)
+            results = await _run_probes(host, [each.probe for each in combined])
+            outputs = batches.separate(combined, results)
+            if rejected := batches.list_rejected(combined, results):
+                outputs |= dict.fromkeys((each.name for each in rejected), NO_ANSWER)
+                outputs |= await _run_probes(host, rejected)
         except VmferryError as error:
             timed_out = isinstance(error, TimedOut)
             return Facts(node, {}, error.what, asked_at, time.time(), is_denial(error), timed_out)
-        outputs = await run_in_thread(doctor_round.parse, answer.stdout, probes)
         outputs = {**outputs, **{probe.name: NOT_ASKED for probe in unasked}}
         return Facts(node, outputs, None, asked_at, time.time())
+
+
+async def _run_probes(host: Host, probes: Sequence[Probe]) -> dict[str, ProbeResult]:
+    answer = await host.run(
+        doctor_round.COMMAND,
+        stdin=doctor_round.script(probes, host.pace.slowness),
+        timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
+    )
+    return await run_in_thread(doctor_round.parse, answer.stdout, probes)
 
 
 async def _ask_about_losses(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Awaitable, Collection, Iterable, Iterator
 from functools import partial
 from itertools import chain, starmap
 
@@ -63,9 +63,9 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     facts, audit, draft = await asyncio.gather(
         reading, _audit(draft, reading), _add_safeguards(_adopt(draft))
     )
-    context = replace(
-        draft.context, report=facts.report if facts.report.findings else draft.context.report
-    )
+    context = draft.context
+    if context.report is not None and facts.report.findings:  # else it covers only these moves
+        context = replace(context, report=facts.report)
     cluster = with_on_fail_block(context.backend.cluster, draft.protected)
     cluster = draft.safeguards.apply_to(cluster)
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
@@ -89,13 +89,16 @@ async def with_report(context: Context) -> Context:
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.examine import examine
 
+    report = await _await_report(context.backend, examine(context.backend))
+    return replace(context, report=report, is_fresh=True)
+
+
+async def _await_report(backend: Backend, examination: Awaitable[Report]) -> Report:
     try:
-        report = await examine(context.backend)
+        return await examination
     except VmferryError as error:
         seen = f"the doctor could not examine the cluster: {error}"
-        nodes = context.backend.cluster.nodes
-        report = Report(tuple(Finding.of_silence(seen, n.name) for n in nodes))
-    return replace(context, report=report, is_fresh=True)
+        return Report(tuple(Finding.of_silence(seen, n.name) for n in backend.cluster.nodes))
 
 
 def advise(context: Context, verdict: Verdict) -> Verdict:
@@ -131,9 +134,20 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
 
 
 async def _read_facts(draft: AnyProposal) -> Judgement:
+    """Without a report of the doctor, only the draft's own moves are examined. That is not enough
+    if a VM moves twice, or if another is stopped or started for them."""
     context = draft.context
-    if find_moves(context.backend.cluster, draft.actions):
+    own = find_moves(context.backend.cluster, draft.actions)
+    targets = {move.resource: move.target or "" for move in own}
+    touched = {*draft.stopped, *(each.resource for each in draft.actions)}
+    has_others = any(map(context.backend.cluster.vm, touched - {*targets}))
+    if own and (has_others or any(targets[move.resource] != move.target for move in own)):
         context = await with_report(context)
+    elif own and context.report is None:
+        from backends.doctor.examine import examine_moves
+
+        report = await _await_report(context.backend, examine_moves(context.backend, targets))
+        context = replace(context, report=report, is_fresh=True)
     report = context.report or Report(())
     return await judge_actions(
         context.backend,

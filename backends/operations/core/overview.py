@@ -81,7 +81,7 @@ def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
 
 
 def _find_fixable(proposal: AnyProposal) -> set[str | None]:
-    findings = proposal.context.report.findings if proposal.context.report else ()
+    findings = (proposal.context.report or proposal.facts.report).findings
     return {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
 
 

@@ -250,7 +250,8 @@ def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[s
 
 
 async def _run(proposal: MoveProposal, run: Run) -> None:
-    context, moves = proposal.context, moves_of(proposal)
+    context = replace(proposal.context, report=proposal.context.report or proposal.facts.report)
+    moves = moves_of(proposal)
     queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))
     await queue.run(run.report)
     for item in queue.state.having(ItemState.SKIPPED):

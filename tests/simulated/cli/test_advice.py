@@ -75,7 +75,7 @@ def test_a_doctor_that_cannot_look_is_said_and_can_be_overruled(
     async def fail(*_, **__):
         raise CommandFailed("sh ended with 76")
 
-    monkeypatch.setattr("backends.doctor.examine.examine", fail)
+    monkeypatch.setattr("backends.doctor.examine.examine_moves", fail)
     monkeypatch.setattr("backends.doctor.recheck.check_migrations", fail)
     yes = ["--yes", "--allow-unchecked"] if command == "migrate" else []
     ended = vmferry(command, "web1", "bravo", *yes, on=SimulatedBackend(3, 12, 1, 100.0, "calm"))

@@ -35,7 +35,7 @@ class Site:
     def define(self, xml):
         self.home.defined = frozenset({VM})
         self.home.tells["defined domains"] = f"8a1f0000-0000-4000-8000-45b963397aa4 {VM}\n"
-        self.home.tells["definition"] = self.home.tells[f"definitions from {VM} on"] = xml
+        self.home.tells["definition"] = self.home.tells["definitions"] = xml
 
     def set(self, **parameters):
         self.guest.parameters = self.guest.started_with = {**self.guest.parameters, **parameters}

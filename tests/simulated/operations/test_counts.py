@@ -22,8 +22,8 @@ QUESTIONS = ("refresh", "predict", "simulate_states", "examine")
 @pytest.mark.parametrize(
     ("propose", "arguments", "most"),
     [
-        (propose_move, (["web1"], "bravo"), (4, 1, 2, 4, 2)),
-        (propose_evacuation, ("charlie",), (10, 4, 6, 9, 7)),
+        (propose_move, (["web1"], "bravo"), (4, 1, 2, 3, 2)),
+        (propose_evacuation, ("charlie",), (11, 4, 6, 7, 8)),
     ],
 )
 async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arguments, most):

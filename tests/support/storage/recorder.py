@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from backends.doctor import script
+from backends.doctor import batches, script
 from backends.doctor.check import ProbeSource
 from backends.doctor.context import CheckContext
 from backends.model.findings import Facts, Probe
@@ -52,9 +52,12 @@ def ask(
 def _collect(ssh_config: Path, least_s: int, node: str, probes: Sequence[Probe]) -> Facts:
     if not probes:
         return Facts(node)
-    text = script.script([replace(p, limit_s=max(p.limit_s, least_s)) for p in probes]).decode()
-    answer = call("ssh", "-F", ssh_config, node, *script.COMMAND, stdin=text)
-    return Facts(node, script.parse(answer.encode(), probes))
+    combined = batches.combine([replace(p, limit_s=max(p.limit_s, least_s)) for p in probes])
+    sent = [each.probe for each in combined]
+    answer = call(
+        "ssh", "-F", ssh_config, node, *script.COMMAND, stdin=script.script(sent).decode()
+    )
+    return Facts(node, batches.separate(combined, script.parse(answer.encode(), sent)))
 
 
 def store(directory: Path, state: str, answers: dict[str, object]) -> None:

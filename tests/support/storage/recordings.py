@@ -36,6 +36,7 @@ def storage_probes(examined: CheckContext, node: str) -> Iterator[Probe]:
     for check in (suite, locking):
         yield from check.probes(examined, node)
         yield from check.further_probes(examined, node)
+    yield from suite.last_probes(examined, node)
 
 
 def list_rounds(checks: Sequence[Check]) -> list[ProbeSource]:

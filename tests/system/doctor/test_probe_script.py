@@ -153,18 +153,39 @@ async def test_a_probe_is_skipped_while_its_last_run_has_left_a_process(host, tm
 
 
 async def test_only_the_probes_that_name_a_hung_mount_are_skipped(host, tmp_path):
-    table = "0:91 nfs4 nas:/a /vm disks\n0:92 nfs4 nas:/b /good\n0:93 nfs4 nas:/c /backup"
-    tools = {
-        "findmnt": f"echo '{table}'",
-        "stat": f'[ "$1" = -f ] || exit; echo "$3" >>{tmp_path}/tested; '
-        '[ "$3" = /good ] || sleep 600',
-    }
-    for name, text in tools.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{text}")
-        (tmp_path / name).chmod(0o755)
+    (tmp_path / "mountinfo").write_text(
+        "31 1 0:91 / /vm\\040disks rw shared:1 - nfs4 nas:/a rw,hard\n"
+        "32 1 0:92 / /good rw - nfs4 nas:/b rw\n"
+        "33 1 0:93 / /backup rw - nfs4 nas:/c rw\n"
+        "34 1 8:1 / /vm\\040disks2 rw - ext4 /dev/sda1 rw\n"
+    )
+    stat = f'echo "$3" >>{tmp_path}/tested; [ "$3" = /good ] || sleep 600'
+    (tmp_path / "stat").write_text(f"#!/bin/sh\n{stat}")
+    (tmp_path / "stat").chmod(0o755)
     paths = ("/vm disks/web.img", "/good/vm disks/web.img", "/vm disks2/web.img")
     shell = ("env", f"PATH={tmp_path}:/usr/bin:/bin", *one_round.COMMAND)
-    outputs = await ask(host, *(Probe.of(path, "true", path) for path in paths), shell=shell)
+    probes = [Probe.of(path, "true", path) for path in paths]
+    script = one_round.script(probes).replace(b"/proc/self", bytes(tmp_path))
+    outputs = one_round.parse((await host.run(shell, stdin=script, timeout_s=30)).stdout, probes)
     assert [outputs[path].ok for path in paths] == [False, True, True]
     assert list_hung_mounts(outputs[paths[0]]) == [("/vm disks", "nfs4", "nas:/a")]
     assert sorted((tmp_path / "tested").read_text().splitlines()) == ["/good", "/vm disks"]
+
+
+async def test_nothing_is_started_for_a_probe_whose_needs_the_node_lacks(host, tmp_path):
+    def touch(name, *needs):
+        return Probe(name, f"touch {tmp_path}/{name}", needs=needs)
+
+    outputs = await ask(
+        host, touch("lacks", "no-such", "/sys/no-such"), touch("has", "no-such", "/proc/self")
+    )
+    assert outputs["lacks"].missing and outputs["has"].ok
+    assert [each.name for each in tmp_path.iterdir()] == ["has"]
+
+
+@pytest.mark.parametrize("shell", [("sh", "-s"), ("bash", "-s")], ids=" ".join)
+async def test_probes_that_hang_in_every_turn_keep_no_other_from_its_answer(host, shell):
+    hung = [Probe(f"hung {n}", f"sleep 600; : {n}", limit_s=3) for n in range(6)]
+    others = [Probe(str(n), f"sleep 0.{n}; exit {n}") for n in range(9)]
+    outputs = await ask(host, *hung, *others, shell=("env", "OMP_NUM_THREADS=1", *shell))
+    assert [each.exit_status for each in outputs.values()] == [None] * 6 + [*range(9)]

@@ -40,7 +40,10 @@ _URI = "qemu:///system"
 
 
 def _comparison(machine: Machine) -> Probe | None:
-    """Return the probe that compares the CPU; `None` if there is no model to compare."""
+    """Return the probe that compares the CPU; `None` if there is no model to compare.
+
+    A text cannot contain its own digest, so that is a safe end for the here-document.
+    """
     if machine.cpu is None or machine.passthrough:
         return None
     digest = hashlib.sha256(repr(machine).encode()).hexdigest()[:16]
@@ -49,7 +52,8 @@ def _comparison(machine: Machine) -> Probe | None:
         "--virttype", machine.kind, "--emulator", machine.emulator,
         "--arch", machine.arch, "--machine", machine.type,
     )  # fmt: skip
-    return Probe(f"cpu {digest}", f"printf %s {shlex.quote(machine.cpu)} | {shlex.join(words)}")
+    script = f"exec {shlex.join(words)} <<'{digest}'\n{machine.cpu}\n{digest}"
+    return Probe(f"cpu {digest}", script)
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -58,7 +62,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     emulators = sorted({machine.emulator for machine in machines} - {""})
     if emulators:
         script = f'for e in {shlex.join(emulators)}; do [ -x "$e" ] && echo "$e"; done; true'
-        yield Probe("emulators", script)
+        yield Probe("emulators", script, is_quick=True)
     yield from filter(None, map(_comparison, machines))
 
 

@@ -15,17 +15,19 @@ from msgspec import Struct
 
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.doctor.probes import domain, unanswered
+from backends.doctor.probes import QUIET_VIRSH, domain, unanswered
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
 from backends.model.replace import replace
 
-DEFINED = Probe(
+DEFINED = Probe.of_each(
     "defined domains",
-    "virsh -q -c qemu:///system list --all --persistent --uuid --name || exit\n"
-    "echo '#autostart'\n"
-    "virsh -q -c qemu:///system list --all --autostart --name",
+    (
+        (*QUIET_VIRSH, "list", "--all", "--persistent", "--uuid", "--name"),
+        ("echo", "#autostart"),
+        (*QUIET_VIRSH, "list", "--all", "--autostart", "--name"),
+    ),
 )
 _CHECK = "definition"
 _LINE = re.compile(r"([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}) +(.*?) *")

@@ -77,6 +77,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
             ' [ -e "/sys/class/net/$n" ] && printf \'link %s\\n\' "$n"; done\n'
             f"for f in {shlex.join(files)}; do"
             ' [ -e "$f" ] && printf \'file %s\\n\' "$f"; done; true',
+            is_quick=not files,
         )
     yield from networks.probes(context, node)
 

@@ -14,31 +14,13 @@ from msgspec import Struct
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import name_of_domain, names_of_domains, unanswered
+from backends.doctor.probes import DOMAINS, QUIET_VIRSH, domain, name_of_domain, unanswered
+from backends.domain.model import Domain
 from backends.model.cluster import VM
 from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 
 NAME = "snapshots and jobs"
-_SCRIPT = r"""
-ask() { [ -z "$1" ] || virsh -q -c qemu:///system "$1"; }
-first=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/\
-echo '\n#external &\n'; snapshot-list --name --external '&'; \
-echo '\n#internal &\n'; snapshot-list --name --internal '&'; \
-echo '\n#job &\n'; domjobinfo '&'; \
-echo '\n#disks &\n'; domblklist '&';/p")
-said=$(ask "$first echo ''") || exit
-printf '%s\n' "$said"
-ask "$(printf '%s\n' "$said" | awk -v q="'" '
-  /^#/ { name = substr($0, 8); listed = /^#disks /; next }
-  listed && $1 ~ /^[a-z]+$/ {
-    printf "echo %s\n#block %s\n%s; blockjob %s%s%s %s --raw; ", q, name, q, q, name, q, $1
-  }')"
-true
-"""
-"""virsh runs twice, however many domains there are. The second run asks about each of their disks.
-Domains with an apostrophe in their name are left out, because virsh cannot be given such a name in
-this way."""
 _MIGRATIONS = frozenset({"Outgoing migration", "Incoming migration"})
 """Jobs that the cluster state already shows."""
 _SHOWN_AFTER_MS = 10_000
@@ -57,10 +39,28 @@ class SnapshotsAndJobs(Struct, frozen=True):
     """Whether an outgoing migration has run for more than `_SHOWN_AFTER_MS`."""
 
 
-def probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    """A single probe for all domains of this node."""
-    if names := names_of_domains(context, node):
-        yield Probe(NAME, f"{names}{_SCRIPT}")
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """One session of virsh for all guests of this node. It can hang, since it asks their QEMU."""
+    guests = filter(None, (domain(context, vm.id) for vm, _ in context.vms if vm.node == node))
+    if commands := [command for guest in guests for command in _list_commands(guest)]:
+        yield Probe.of(NAME, *QUIET_VIRSH, "; ".join((*commands, "echo ''")))
+
+
+def _list_commands(guest: Domain) -> Iterator[str]:
+    name = _quote(guest.name)
+    questions = (
+        ("external", f"snapshot-list --name --external {name}"),
+        ("internal", f"snapshot-list --name --internal {name}"),
+        ("job", f"domjobinfo {name}"),
+        *(("block", f"blockjob {name} {_quote(d.target)} --raw") for d in guest.drives if d.target),
+    )
+    for kind, question in questions:
+        heading = _quote(f"\n#{kind} {guest.name}\n")
+        yield f"echo {heading}; {question}"
+
+
+def _quote(word: str) -> str:
+    return "'{}'".format(word.replace("'", r"'\''"))
 
 
 def parse(text: str) -> dict[str, SnapshotsAndJobs]:
@@ -113,6 +113,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 continue
             what = "its snapshots and jobs"
             seen = f"{what}: libvirt on {vm.node} did not describe its domain"
+            if domain(context, vm.id) is None and not output.answered:
+                output = context.output(vm.node, DOMAINS)
             if not output.ok:
                 seen = unanswered(
                     Topic.STORAGE, "jobs", vm.node, what, output, MIGRATION_UNKNOWN
@@ -197,8 +199,8 @@ CHECK = Check(
     Topic.STORAGE,
     "jobs",
     judge,
-    probes,
-    before_move=Recheck(("jobs", "snapshots"), judge, probes),
+    further_probes=further_probes,
+    before_move=Recheck(("jobs", "snapshots"), judge, further_probes=further_probes),
     code=Code.JOBS,
     unanswered=MIGRATION_UNKNOWN,
 )

@@ -21,10 +21,12 @@ from backends.pacemaker.xml import number
 MEMORY = Probe(
     "memory",
     "cat /proc/meminfo\ngrep -Hs . /sys/kernel/mm/hugepages/hugepages-*kB/free_hugepages; true",
+    is_quick=True,
 )
 CELLS = Probe(
     "huge pages by NUMA node",
     "grep -Hs . /sys/devices/system/node/node*/hugepages/hugepages-*kB/free_hugepages; true",
+    is_quick=True,
 )
 GiB = 1 << 30
 _MAKE_ROOM = Fix(("move another VM away from there first, or give this one less memory",))

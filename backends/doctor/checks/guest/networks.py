@@ -21,7 +21,7 @@ from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, St
 from backends.model.impact import CANNOT_RUN, MIGRATION_RISKY, RUN_UNKNOWN, Effect, Impact, Start
 from backends.model.replace import replace
 
-LINKS = Probe.of("device links", "ls", "/sys/class/net")
+LINKS = Probe.of("device links", "ls", "/sys/class/net", is_quick=True)
 _CHECK = "devices"
 
 

@@ -6,11 +6,12 @@ Each file is read on one node, and on others only if its checksum differs there.
 from __future__ import annotations
 
 import shlex
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from backends.doctor.checks.guest.definitions import DEFINED, parse_defined
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import domain
+from backends.doctor.probes import QUIET_VIRSH, domain
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domain, parse_domains
 from backends.model.cluster import VM
@@ -19,9 +20,26 @@ from backends.model.findings import NO_ANSWER, Facts, Probe
 CHECKSUMS = "config files"
 _CONTENTS = "contents of config files"
 _VARIANTS = "contents of differing config files"
-_READ = r"""for file; do printf '\n#file %s\n' "$file"; cat -- "$file" 2>&1; done; true"""
-_DUMP = 'for name; do virsh -q -c qemu:///system dumpxml --inactive --domain "$name"; done'
-_DOMAINS_PER_PROBE = 20
+_READ = r"""
+for file; do
+  shift
+  if [ -f "$file" ] && [ -r "$file" ]; then
+    set -- "$@" "$file"
+  else
+    printf '\n#file %s\n' "$file"; cat -- "$file" 2>&1
+  fi
+done
+exec awk 'BEGIN {
+  for (n = 1; n < ARGC; n++) {
+    printf "\n#file %s\n", ARGV[n]
+    while ((more = (getline line <ARGV[n])) > 0) print line
+    if (more < 0) exit 1
+    close(ARGV[n])
+  }
+}' "$@"
+"""
+"""One process reads all files. Of one that cannot be read, cat(1) says why."""
+_DEFINITIONS = "definitions"
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -36,7 +54,8 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from _read(
         _VARIANTS, [p for p in checksums(context, node) if _is_variant(context, p, node)]
     )
-    yield from _list_dumps(context)[node]
+    if node in _list_dumps(context):
+        yield _list_dumps(context)[node]
 
 
 def _read(name: str, paths: Sequence[str]) -> Iterator[Probe]:
@@ -126,28 +145,21 @@ def identify(context: CheckContext, vm: VM) -> Domain | None:
 
 
 @cached_per_context
-def _list_dumps(context: CheckContext) -> Mapping[str, list[Probe]]:
-    names: dict[str, list[str]] = {node: [] for node in context.nodes}
+def _list_dumps(context: CheckContext) -> Mapping[str, Probe]:
+    calls: dict[str, list[tuple[str, ...]]] = defaultdict(list)
     for vm, _ in context.vms:
         if (known := identify(context, vm)) is not None:
             for node in context.nodes if known.tpm else vm.nodes:
                 if is_defined(context, known.name, node):
-                    names[node].append(known.name)
-    return {node: list(_dump(its)) for node, its in names.items()}
-
-
-def _dump(names: Sequence[str]) -> Iterator[Probe]:
-    for start in range(0, len(names), _DOMAINS_PER_PROBE):
-        words = shlex.join(names[start : start + _DOMAINS_PER_PROBE])
-        yield Probe(f"definitions from {names[start]} on", f"set -- {words}\n{_DUMP}")
+                    calls[node].append(
+                        (*QUIET_VIRSH, "dumpxml", "--inactive", "--domain", known.name)
+                    )
+    return {node: Probe.of_each(_DEFINITIONS, its) for node, its in calls.items()}
 
 
 def definition_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
     """Return libvirt's persistent definition. It is known on the guest's node, and for a VM with a
     TPM on all nodes."""
     known = identify(context, vm)
-    for probe in _list_dumps(context).get(node, ()):
-        dumped = context.parse_once(parse_domains, context.output(node, probe.name).stdout)
-        if known and known.name in dumped:
-            return dumped[known.name]
-    return None
+    dumped = context.parse_once(parse_domains, context.output(node, _DEFINITIONS).stdout)
+    return dumped.get(known.name) if known else None

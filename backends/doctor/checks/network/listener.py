@@ -64,19 +64,22 @@ SETTINGS = Probe(
     "libvirt settings",
     f"grep -HsE '^[[:space:]]*({_SETTINGS})[[:space:]]*=' "
     "/etc/libvirt/libvirtd.conf /etc/libvirt/virtproxyd.conf /etc/libvirt/qemu.conf; true",
+    is_quick=True,
 )
 OPTIONS = Probe(
     "libvirt options",
     "grep -HsE '^[[:space:]]*(LIBVIRTD_ARGS|libvirtd_opts|VIRTPROXYD_ARGS)=' "
     "/etc/default/libvirtd /etc/sysconfig/libvirtd /etc/default/libvirt-bin "
     "/etc/default/virtproxyd /etc/sysconfig/virtproxyd; true",
+    is_quick=True,
 )
-UNIT = Probe(
+UNIT = Probe.of(
     "libvirt unit",
-    "systemctl show --property=ExecStart --property=EnvironmentFiles libvirtd.service; true",
+    *("systemctl", "show", "--property=ExecStart", "--property=EnvironmentFiles"),
+    "libvirtd.service",
 )
-ACTIVE = Probe("libvirt units", f"systemctl is-active {' '.join(UNITS)}; true")
-SOCKETS = Probe.of("listening sockets", "ss", "-Hltn")
+ACTIVE = Probe.of("libvirt units", "systemctl", "is-active", *UNITS)
+SOCKETS = Probe.of("listening sockets", "ss", "-Hltn", is_quick=True)
 
 _LISTEN_OPTION = re.compile(r"(?:^|[\s\"'=])(?:--listen|-[a-zA-Z]*l[a-zA-Z]*)(?=$|[\s\"'])")
 

@@ -20,7 +20,7 @@ from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
 from backends.pacemaker.sbd import SBD, parse_sbd, uses_sbd
 
 _LINKS, _DEVICE, _SBD = "corosync links", "quorum device", "sbd"
-_LINK_STATES = Probe(_LINKS, "corosync-cfgtool -s; true")
+_LINK_STATES = Probe.of(_LINKS, "corosync-cfgtool", "-s")
 _LINK = re.compile(r"^(?:LINK|RING) ID (\d+)", re.MULTILINE)
 _DISCONNECTED = re.compile(r"nodeid:? +(\d+):\s+(?:disconnected|link enabled:1\s+link connected:0)")
 

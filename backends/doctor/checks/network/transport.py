@@ -97,15 +97,19 @@ def _try_port(host: str, port: int) -> Probe:
 
 _FIREWALL = "a firewall rejects it"
 _CONNECT = r"""
-rejected() {{
-  awk '/^Icmp: /{{ for (i in n) if (n[i] == "InDestUnreachs") print $i; split($0, n) }}' \
-    /proc/net/snmp
-  grep Icmp6InDestUnreachs /proc/net/snmp6
+count_rejected() {{
+  rejected=''
+  while read -r name _ _ _ count _; do
+    [ "$name" != Icmp: ] || rejected=$count
+  done </proc/net/snmp
+  [ ! -e /proc/net/snmp6 ] || while read -r name count; do
+    [ "$name" != Icmp6InDestUnreachs ] || rejected="$rejected $count"
+  done </proc/net/snmp6
 }}
 connect() {{
-  before=$(rejected)
+  count_rejected; before=$rejected
   said=$(bash -c 'exec 3<>"/dev/tcp/$0/{port}"' {host} 2>&1) && exit
-  [ "$(rejected)" != "$before" ]
+  count_rejected; [ "$rejected" != "$before" ]
 }}
 if connect; then
   exec 9</etc/os-release && flock -w 3 9; sleep 0.3
@@ -118,7 +122,7 @@ exit 1
 
 A host itself refuses a connection by TCP, a firewall rejects one by ICMP, but `connect` reports
 both as "refused". The kernel counts ICMP messages of all senders, so the script tries again while
-no other probe does.
+no other probe does. In the line of ICMP, InDestUnreachs is the fourth number.
 """
 
 

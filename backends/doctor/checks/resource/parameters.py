@@ -39,7 +39,7 @@ from backends.model.replace import replace
 from backends.pacemaker.agents import ALTEEVE_SERVER
 from backends.pacemaker.xml import truth
 
-SYNC = Probe.of("csync2", "sh", "-c", "command -v csync2; true")
+SYNC = Probe("csync2", "command -v csync2; true", is_quick=True)
 _SCHEMES = frozenset({"tcp", "rdma", "unix"})
 _DECIMAL = re.compile(r"[0-9]+")
 _EVERY_ACTION = "the agent refuses every action on it, including migrations, starts and probes"

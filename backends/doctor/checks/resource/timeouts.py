@@ -47,19 +47,23 @@ def link_probe(names: Iterable[str]) -> Probe:
 
 
 _LINKS = r"""
-speed() {{
-  s=$(cat "/sys/class/net/$1/speed" 2>/dev/null)
-  [ "${{s:-0}}" -gt 0 ] && {{ echo "$s"; return; }}
+find_fastest() {{
+  speed=$(cat "/sys/class/net/$1/speed" 2>/dev/null)
+  if [ "${{speed:-0}}" -gt 0 ]; then
+    [ "$speed" -le "${{fastest:-0}}" ] || fastest=$speed
+    return
+  fi
   for below in "/sys/class/net/$1"/lower_*; do
-    [ -e "$below" ] && [ ! -e "$below/tun_flags" ] && (speed "${{below##*/lower_}}")
-  done | sort -n | tail -n 1
+    [ -e "$below" ] && [ ! -e "$below/tun_flags" ] && find_fastest "${{below##*/lower_}}"
+  done
 }}
 for name in {names}; do
-  address=$(getent ahosts "$name" | sed -n '1s/ .*//p')
-  link=$(ip -o route get "$address" 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p')
-  printf '%s %s\n' "$name" "$(speed "$link")"
+  address=$(getent ahosts "$name")
+  route=$(ip -o route get "${{address%% *}}" 2>/dev/null)
+  link=${{route#* dev }} fastest=''
+  [ "$link" = "$route" ] || find_fastest "${{link%% *}}"
+  printf '%s %s\n' "$name" "$fastest"
 done
-true
 """
 
 

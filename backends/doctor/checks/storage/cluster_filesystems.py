@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from backends.doctor.checks.storage import fixes
-from backends.doctor.checks.storage.disks import Storage, managed_mounts
+from backends.doctor.checks.storage.disks import Storage, managed_mounts, may_use
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import Mount, parse_mounts
@@ -24,17 +24,19 @@ from backends.model.replace import replace
 MOUNTS = Probe.of(
     "storage cluster mounts",
     *("findmnt", "--json", "--types", "gfs2,ocfs2", "--output", "SOURCE,FSTYPE,TARGET"),
+    is_quick=True,
 )
 LOCKSPACES = Probe.of("storage dlm lockspaces", "dlm_tool", "ls")
 DLM = Probe.of("storage dlm", "dlm_tool", "status")
 WITHDRAWN = Probe(
     "storage gfs2 withdrawn",
     r"""for fs in /sys/fs/gfs2/*; do
-  [ "$(cat "$fs/withdraw" 2>/dev/null)" = 1 ] || continue
+  [ -e "$fs/withdraw" ] && [ "$(cat "$fs/withdraw" 2>/dev/null)" = 1 ] || continue
   printf '%s\t' "${fs##*/}"
   findmnt --list --noheadings --output TARGET --source "$(cat "$fs/id")" | tr '\n' '\t'
   echo
 done""",
+    is_quick=True,
 )
 """A line for each GFS2 that has withdrawn: its name and its mount points, separated by tabs."""
 O2CB = Probe(
@@ -130,7 +132,12 @@ def parse_o2cb(text: str) -> O2cb:
 
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
-    yield from (MOUNTS, LOCKSPACES, DLM, O2CB, WITHDRAWN)
+    yield from (MOUNTS, LOCKSPACES, DLM, WITHDRAWN)
+
+
+def last_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    if may_use(context, lambda place: place.mount is not None and place.mount.fstype == "ocfs2"):
+        yield O2CB
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
@@ -282,4 +289,6 @@ def _wrong(
     )
 
 
-KIND = Kind("GFS2 or OCFS2", opens=Question(("file system",), judge, probes))
+KIND = Kind(
+    "GFS2 or OCFS2", opens=Question(("file system",), judge, probes, last_probes=last_probes)
+)

@@ -130,6 +130,14 @@ def known_places(context: CheckContext) -> dict[str, dict[str, PathInfo]]:
     return {node: known for node, known in found.items() if known}
 
 
+def may_use(context: CheckContext, is_of_kind: Callable[[PathInfo], bool]) -> bool:
+    """Return whether a guest may use a kind of storage, by the answers of two rounds. Where the
+    volumes of a pool are is known only after the third."""
+    disks = (disk for each in probes.domains(context).values() for disk in each.disks)
+    found = (place for its in known_places(context).values() for place in its.values())
+    return any(disk.volume for disk in disks) or any(map(is_of_kind, found))
+
+
 def _find_volume(context: CheckContext, vm: VM, disk: Disk) -> dict[str, PathInfo]:
     found = {n: volumes.find_place(context, disk, vm.node or "", n) for n in context.hosts(vm.id)}
     return {node: place for node, place in found.items() if place is not None}

@@ -51,17 +51,19 @@ from backends.model.text import all_of, with_label, with_reason
 T = TypeVar("T")
 
 # If the kernel module is not loaded, drbdsetup and drbdadm would load it.
-_LOADED = "[ -d /sys/module/drbd ] || [ -e /proc/drbd ] || exit 127\n"
+_LOADED = ("/sys/module/drbd", "/proc/drbd")
 STATUS = Probe(
     "storage drbd status",
-    _LOADED + 'out=$(drbdsetup status --json 2>/dev/null) && printf "%s\\n" "$out" || '
-    "drbdsetup status",
+    'out=$(drbdsetup status --json 2>/dev/null) && printf "%s\\n" "$out" || drbdsetup status',
+    needs=_LOADED,
 )
 SHOW = Probe(
-    "storage drbd show", _LOADED + "drbdsetup show --json --show-defaults || drbdsetup show all"
+    "storage drbd show",
+    "drbdsetup show --json --show-defaults || drbdsetup show all",
+    needs=_LOADED,
 )
-PROC = Probe("storage drbd proc", _LOADED + "cat /proc/drbd")
-CONFIGURED = Probe("storage drbd config", _LOADED + "drbdadm dump-xml")
+PROC = Probe("storage drbd proc", "cat /proc/drbd", needs=_LOADED)
+CONFIGURED = Probe("storage drbd config", "drbdadm dump-xml", needs=_LOADED)
 
 _AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
 

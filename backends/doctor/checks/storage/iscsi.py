@@ -41,7 +41,9 @@ STATES = Probe.of("storage iscsi states", "iscsiadm", "-m", "session", "-P", "1"
 """`SESSIONS` lists a dead session like a live one."""
 # Reading the records takes a lock, which would create its directory on nodes that never used iSCSI.
 RECORDS = Probe(
-    "storage iscsi records", "iscsiadm -m session >/dev/null || exit\niscsiadm -m node -o show"
+    "storage iscsi records",
+    "iscsiadm -m session >/dev/null || exit\niscsiadm -m node -o show",
+    needs=("iscsiadm",),
 )
 
 NO_OBJECTS = 21

@@ -37,6 +37,7 @@ _KEYS = (
 SETTINGS = Probe(
     "locking settings",
     f"grep -HsE '^[[:space:]]*({_KEYS})[[:space:]]*=' {' '.join(_FILES)}; true",
+    is_quick=True,
 )
 PLACES = "locking places"
 
@@ -67,13 +68,16 @@ def parse_settings(text: str) -> Settings:
 
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
-    yield from (SETTINGS, virtlockd.SOCKETS, sanlock.STATUS, sanlock.HOSTS)
+    yield SETTINGS
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    """Examine the directories that the settings from the first round name."""
-    if (own := _settings_by_node(context).get(node)) and _uses(own, "virtlockd"):
-        yield from (leases.LOCKED_FILES, virtlockd.STARTS)
+    """Examine the lock manager and the directories that the node's settings name."""
+    own = _settings_by_node(context).get(node)
+    if own and _uses(own, "virtlockd"):
+        yield from (virtlockd.SOCKETS, leases.LOCKED_FILES, virtlockd.STARTS)
+    if own and _uses(own, "sanlock"):
+        yield from (sanlock.STATUS, sanlock.HOSTS)
     if paths := sorted(
         {path for each in _settings_by_node(context).values() for path in _directories(each)}
     ):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.disks import Storage, may_use, paths
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
@@ -34,22 +34,23 @@ from backends.model.replace import replace
 
 # LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
 _GROUPS = (
-    "command -v vgs >/dev/null || exit 127\n"
     "out=$(vgs {option} --reportformat json -o vg_name,vg_uuid,vg_lock_type,vg_shared,vg_clustered)"
     " || out=$(vgs --reportformat json -o vg_name,vg_uuid,vg_clustered) || exit\n"
     "printf '%s\\n' \"$out\""
 )
-GROUPS = Probe("storage vgs", _GROUPS.format(option=""))
-SHARED = Probe("storage vgs shared", _GROUPS.format(option="--shared"))
+GROUPS = Probe("storage vgs", _GROUPS.format(option=""), needs=("vgs",))
+SHARED = Probe("storage vgs shared", _GROUPS.format(option="--shared"), needs=("vgs",))
 """Without `--shared`, a node that does not use lvmlockd does not list shared groups."""
 VOLUMES = Probe.of(
     "storage lvs",
     *("lvs", "--reportformat", "json", "-o", "vg_name,lv_name,lv_uuid,lv_active_exclusively"),
 )
-LOCKS = Probe("storage lvm locks", "lvmlockctl --info")
+LOCKS = Probe.of("storage lvm locks", "lvmlockctl", "--info")
 """For groups that lvmlockd shares, only its locks show who uses a volume exclusively. lvs reports
 every active volume as `active exclusively`: LVM 2.03 always, 2.02 in groups that are not clustered
 (`_lvactiveexclusively_disp`, lib/report)."""
+
+_PROBES = (GROUPS, SHARED, VOLUMES, LOCKS)
 
 _ACTIVATE = "ocf:heartbeat:LVM-activate"
 _Users = dict[tuple[str, str], list[str]]
@@ -117,8 +118,16 @@ class View(msgspec.Struct, frozen=True):
     hidden: dict[str, Group]
 
 
-def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
-    yield from (GROUPS, SHARED, VOLUMES, LOCKS)
+def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    """LVM scans all devices, so it is asked only if a disk may be on it."""
+    if any(path.startswith("/dev/") for path in paths(context)):
+        yield from _PROBES
+
+
+def last_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    """Whether a file is on LVM is known only after the second round."""
+    if may_use(context, lambda place: bool(place.volume_groups)):
+        yield from _PROBES
 
 
 def views(context: CheckContext) -> dict[str, View]:
@@ -304,4 +313,6 @@ def _unguarded(name: str) -> Finding:
     )
 
 
-KIND = Kind("LVM", opens=Question(("lvm",), judge, probes))
+KIND = Kind(
+    "LVM", opens=Question(("lvm",), judge, further_probes=further_probes, last_probes=last_probes)
+)

@@ -6,6 +6,7 @@ evidence.
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
@@ -26,22 +27,29 @@ from backends.model.findings import Probe
 
 SCRIPT = r"""
 cat /proc/sys/kernel/random/boot_id
+last=
 for path; do
-  printf '%s\0' "$path"
-  stat -L -c '%F:%d:%i' -- "$path" 2>&1
-  printf '\0'
-  findmnt --json --output SOURCE,FSTYPE,TARGET,FS-OPTIONS --target "$path" 2>/dev/null
-  printf '\0'
-  device=$path
-  [ -b "$path" ] || device=$(findmnt --noheadings --output SOURCE --target "$path" 2>/dev/null)
-  case $device in
-    /dev/*) lsblk --json --inverse --paths --output NAME,TYPE,WWN,TRAN,STATE -- "${device%%\[*}" 2>/dev/null ;;
-  esac
-  printf '\0'
+  place=
+  if kind=$(stat -L -c '%F:%d:%i' -- "$path" 2>&1) && [ -f "$path" ] && [ ! -L "$path" ]; then
+    number=${kind#*:}
+    place="${number%:*} ${path%/*}"
+  fi
+  if [ -z "$place" ] || [ "$place" != "$last" ]; then
+    mount=$(findmnt --json --output SOURCE,FSTYPE,TARGET,FS-OPTIONS --target "$path" 2>/dev/null)
+    device=${mount##*\"source\":}; device=${device#*\"}; device=${device%%[\"\[]*}
+    case $kind in block*) device=$path ;; esac
+    disks=
+    case $device in
+      /dev/*) disks=$(lsblk --json --inverse --paths --output NAME,TYPE,WWN,TRAN,STATE -- "$device" 2>/dev/null) ;;
+    esac
+  fi
+  last=$place
+  printf '%s\0%s\0%s\0%s\0' "$path" "$kind" "$mount" "$disks"
 done
 """  # noqa: E501
 """For a POSIX shell. Prints the boot id on a line, then four fields for each path, each followed by
-NUL."""
+NUL. Files of one directory and one device share the answers about their mount and its disks.
+Of several mounts on a directory, the last hides the others."""
 
 _ABSENT = ("", "No such file or directory", "Not a directory")
 _OFFLINE = ("offline", "transport-offline", "blocked", "dead")
@@ -154,7 +162,7 @@ class Sharing(StrEnum):
 
 
 def probe(name: str, paths: Sequence[str]) -> Probe:
-    return Probe.of(name, "sh", "-c", SCRIPT, "vmferry", *paths)
+    return Probe.of(name, "sh", "-c", SCRIPT, "vmferry", *sorted(paths, key=posixpath.dirname))
 
 
 def read(context: CheckContext, node: str, name: str) -> dict[str, PathInfo]:
