@@ -18,7 +18,7 @@ from bench.result_row import Row, timed_s
 from bench.slow_line import slow_line
 from lab import Lab
 from support.terminal import Terminal
-from support.timeline import commands, in_a_row, read_waits
+from support.timeline import commands, count_work, in_a_row, read_waits
 
 FAR_S = 0.2
 FAR_KBIT_PER_S = 100_000
@@ -110,9 +110,9 @@ def timeline(lab: Lab, home: Path, title: str) -> Iterator[str]:
     """Yields the option that vmferry needs. Prints a bar for each kind of wait, and the counts."""
     log = home / "timeline.log"
     log.write_text("")
-    before, began = _count(lab), time.time()
+    before, began = count_work(lab), time.time()
     yield f"--log={log}"
-    took_s, counts = time.time() - began, _count(lab) - before
+    took_s, counts = time.time() - began, count_work(lab) - before
     waits = read_waits(log)
     sent = commands(waits)
     print(
@@ -126,13 +126,3 @@ def timeline(lab: Lab, home: Path, title: str) -> Iterator[str]:
             first, last = (int((at - began) / took_s * COLUMNS) for at in (wait.began, wait.ended))
             bar[first : last + 1] = "|".ljust(last + 1 - first, "-")
         print(f"  {count:3} {kind:<24}{''.join(bar)}".rstrip(), flush=True)
-
-
-def _count(lab: Lab) -> Counter[str]:
-    """Processes include threads, and those of Pacemaker's agents."""
-    script = "cat /proc/sys/kernel/ns_last_pid; grep -c 'Calculated transition' $0"
-    counts = Counter(writes=int(lab.cib().get("epoch", 0)))
-    for node in lab.nodes:
-        said = lab.run(node, "sh", "-c", script, "/var/log/pacemaker/pacemaker.log", check=False)
-        counts.update(dict(zip(("processes", "transitions"), map(int, said.split()), strict=True)))
-    return counts

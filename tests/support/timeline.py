@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
+
+from lab import Lab
 
 _LINE = re.compile(r"^(\S+ \S+) DEBUG +waited: (\S+) s (\S+): ['\"](.*)", re.MULTILINE)
 _KINDS = {
@@ -52,3 +55,13 @@ def in_a_row(waits: Sequence[Wait]) -> int:
         if wait.began >= free_at - 0.002:
             count, free_at = count + 1, wait.ended
     return count
+
+
+def count_work(lab: Lab) -> Counter[str]:
+    """Processes include threads, and those of Pacemaker's agents."""
+    script = "cat /proc/sys/kernel/ns_last_pid; grep -c 'Calculated transition' $0"
+    counts = Counter(writes=int(lab.cib().get("epoch", 0)))
+    for node in lab.nodes:
+        said = lab.run(node, "sh", "-c", script, "/var/log/pacemaker/pacemaker.log", check=False)
+        counts.update(dict(zip(("processes", "transitions"), map(int, said.split()), strict=True)))
+    return counts
