@@ -285,8 +285,7 @@ async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
         async with LiveBackend(["charlie"], login, read_only=True) as backend:
             report = await examine(backend)
     unknown = [each for each in report.findings if each.state is State.UNKNOWN]
-    users_of_ss = {("tcp listener", "bravo"), ("manager", "bravo")}
-    assert {(each.check, each.node) for each in unknown} == users_of_ss
+    assert {(each.check, each.node) for each in unknown} == {("tcp listener", "bravo")}
     assert "no answer in time" in unknown[0].seen
     assert not report.wrong
 

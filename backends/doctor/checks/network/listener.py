@@ -79,7 +79,7 @@ UNIT = Probe.of(
     "libvirtd.service",
 )
 ACTIVE = Probe.of("libvirt units", "systemctl", "is-active", *UNITS)
-SOCKETS = Probe.of("listening sockets", "ss", "-Hltn", is_quick=True)
+SOCKETS = Probe.of("listening sockets", "ss", "-Hltn")
 
 _LISTEN_OPTION = re.compile(r"(?:^|[\s\"'=])(?:--listen|-[a-zA-Z]*l[a-zA-Z]*)(?=$|[\s\"'])")
 
