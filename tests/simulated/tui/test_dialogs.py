@@ -158,5 +158,5 @@ async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(b
             line[area.x : area.right] for line in operator.lines()[area.y : area.bottom]
         )
         assert sum(any(map(str.isalnum, word)) for word in text.split()) <= 70, text
-        assert "LIVE" in text and "downtime" in text and "⚠" not in text
+        assert "LIVE" in text and "to copy" in text and "⚠" not in text
         assert dialog.query_one(VerticalScroll).max_scroll_y == 0

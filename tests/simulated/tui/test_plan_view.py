@@ -130,7 +130,9 @@ async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, 
         await operator.until_sees("allow-migrate=true")
         await confirm(operator)
         await until_planned(operator, f"[x] 1  {node}")
-        assert operator.sees("Peak memory") and not operator.sees("Fix legacy-erp")
+        assert not operator.sees("Fix legacy-erp")
+        await operator.press("left")  # the cursor has followed the VM to those that move live
+        await operator.until_sees("Peak memory")
 
 
 async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(backend, journal):
