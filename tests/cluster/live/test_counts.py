@@ -19,23 +19,41 @@ PROCESSES_PER_S = 15
 """Pacemaker's monitors and vmferry's samples go on while a busy machine takes longer."""
 
 
-@pytest.mark.parametrize(
-    ("command", "most", "processes", "usual_s"),
-    [
-        ("status", Counter(virsh=3), 100, 1),
-        ("check", Counter(virsh=3, probes=6, scheduler=3), 500, 2),
-        ("evacuate alpha --dry-run", Counter(probes=10, scheduler=6), 650, 3),
-        ("migrate web2 bravo --yes", Counter(probes=10, scheduler=7, patch=2), 900, 12),
-    ],
-)
-def test_a_command_asks_no_more_than_it_has_to(
-    settled_lab, tmp_path, command, most, processes, usual_s
-):
-    log, before, began = tmp_path / "log", count_work(settled_lab), time.monotonic()
-    done = vmferry(settled_lab, *command.split(), f"--log={log}", state=tmp_path)
-    later_s, work = time.monotonic() - began - usual_s, count_work(settled_lab) - before
+def count(lab, command, state):
+    """Return its commands by kind, the processes on the nodes, and the seconds that it took."""
+    log = state / "log"
+    log.write_text("")
+    before, began = count_work(lab), time.monotonic()
+    done = vmferry(lab, *command.split(), f"--log={log}", state=state)
+    took_s, work = time.monotonic() - began, count_work(lab) - before
     assert done.returncode in (0, 1), done.stderr
     kinds = (wait.kind for wait in read_waits(log))
-    counts = Counter(kind for kind in kinds if kind not in WITH_TIME + WHEN_LATE)
-    assert ALWAYS <= counts <= ALWAYS + most
-    assert work["processes"] <= processes + PROCESSES_PER_S * max(0, later_s)
+    return Counter(k for k in kinds if k not in WITH_TIME + WHEN_LATE), work["processes"], took_s
+
+
+@pytest.mark.parametrize(
+    ("command", "most", "most_processes", "usual_s"),
+    [
+        ("status", Counter(virsh=3), 100, 1),
+        ("check", Counter(virsh=3, probes=6, scheduler=3), 500, 1.5),
+        ("evacuate alpha --dry-run", Counter(probes=10, scheduler=6), 650, 3),
+    ],
+)
+def test_a_query_asks_no_more_than_it_has_to(
+    settled_lab, tmp_path, command, most, most_processes, usual_s
+):
+    """The nodes count Pacemaker's monitors too, which come in bursts: the least count decides."""
+    excess = []
+    while len(excess) < 4 and min(excess, default=1) > 0:
+        commands, processes, took_s = count(settled_lab, command, tmp_path)
+        assert ALWAYS <= commands <= ALWAYS + most
+        excess.append(processes - most_processes - PROCESSES_PER_S * max(0, took_s - usual_s))
+    assert min(excess) <= 0
+
+
+def test_a_move_asks_no_more_than_it_has_to(settled_lab, tmp_path):
+    commands, processes, took_s = count(settled_lab, "migrate web2 bravo --yes", tmp_path)
+    assert (
+        ALWAYS + Counter(patch=2) <= commands <= ALWAYS + Counter(probes=10, scheduler=7, patch=2)
+    )
+    assert processes <= 900 + PROCESSES_PER_S * max(0, took_s - 9)
