@@ -134,7 +134,7 @@ async def drag(shot: Still) -> None:
     """A move that would reboot its guest is put back. Another one is followed to its arrival."""
     await shot.carry("legacy-erp", "bravo", "REBOOT", "a guest stops")
     await shot.pilot.press("escape")
-    at = await shot.carry("web1", "charlie", "LIVE", "takes")
+    at = await shot.carry("web1", "charlie", "LIVE", "to copy")
     shot.app.post_message(mouse_event(MouseUp, at))
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
     await shot.film(3)
