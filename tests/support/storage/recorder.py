@@ -14,6 +14,7 @@ from backends.doctor.context import CheckContext
 from backends.model.findings import Facts, Probe
 from backends.model.replace import replace
 from lab.system import call, write
+from support.paths import ROOT
 from support.storage.recordings import HEALTHY, load
 
 
@@ -66,5 +67,7 @@ def store(directory: Path, state: str, answers: dict[str, object]) -> None:
         healthy = load(directory.name)
         changed = [key for key in healthy | answers if answers.get(key) != healthy.get(key)]
         answers = {key: answers.get(key) for key in changed}
-    write(directory / f"{state}.json", json.dumps(answers, indent=1, sort_keys=True) + "\n")
+    # The first process of a lab's node has this checkout among its arguments.
+    text = json.dumps(answers, indent=1, sort_keys=True).replace(str(ROOT), "/checkout")
+    write(directory / f"{state}.json", text + "\n")
     load.cache_clear()
