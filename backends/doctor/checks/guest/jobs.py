@@ -60,6 +60,7 @@ def _list_commands(guest: Domain) -> Iterator[str]:
 
 
 def _quote(word: str) -> str:
+    """Quote a word for virsh, which splits its command string like a shell."""
     return "'{}'".format(word.replace("'", r"'\''"))
 
 
