@@ -62,11 +62,14 @@ slow=$((slow < {least} ? {least} : slow > {most} ? {most} : slow))
 # The stdin of a probe is an empty file that is named after it. A process is stuck if it still has
 # that file when both the directory and its group's leader, timeout(1), are gone.
 #
-# `running` lists the jobs as NAME:PID. `reap` waits for the first, and puts it off at a tick. Bash
-# can lose the status of a child if a signal comes at the same time; it complains then.
+# `running` lists the jobs as NAME:PID. `reap` waits for the first, and puts it off at a tick.
+#
+# If a child ends together with a tick, bash loses its status, and may wait for it forever. So under
+# bash a subshell outlasts timeout(1), and writes the status down. Other shells save that process.
 _JOBS = r"""
 find /proc/[0-9]*/fd/0 -lname '*.probe (deleted)' -printf '%p %l\n' >"$dir/left" 2>/dev/null
-stuck='' running='' put_off=''
+stuck='' running='' put_off='' launch='exec'
+[ -z "$BASH_VERSION" ] || launch='command'
 while IFS=/ read -r _ _ pid link; do
   read -r state <"/proc/$pid/stat" || continue
   group=${state##*) }; group=${group#* * }
@@ -82,26 +85,30 @@ start() {
     skip "$1" 124 "not asked, since process ${pid##* } of an earlier check is stuck"
     return
   esac
-  timeout -k 1 "$3" sh -c "$4" <>"$dir/$2.probe" >"$dir/$1.out" 2>"$dir/$1.err" &
+  {
+    $launch timeout -k 1 "$3" sh -c "$4" <>"$dir/$2.probe" >"$dir/$1.out" 2>"$dir/$1.err"
+    echo $? >"$dir/$1.rc"
+  } >/dev/null 2>&1 &
   running="$running$1:$! "
 }
 reap() {
   job=${running%% *} running=${running#* } before=$ticks
-  wait "${job#*:}" 2>"$dir/lost"
+  [ -s "$dir/${job%:*}.rc" ] && return
+  wait "${job#*:}" 2>/dev/null
   rc=$?
   if [ $rc = 142 ] && [ $ticks != "$before" ]; then put_off="$put_off$job "; return 1; fi
-  [ $rc = 127 ] && [ -s "$dir/lost" ] || echo $rc >"$dir/${job%:*}.rc"
+  [ $launch = command ] || echo $rc >"$dir/${job%:*}.rc"
 }
 reap_all() {
   last=$((ticks + $1))
-  while running="$running$put_off" put_off=''; [ -n "$running" ]; do
-    job=${running%% *}
-    if [ $ticks -ge $last ] && kill -0 "${job#*:}" 2>/dev/null; then
-      running=${running#* }
-    else
-      reap
-    fi
+  while running="$running$put_off" put_off=''; [ -n "$running" ] && [ $ticks -lt $last ]; do
+    reap
   done
+  while [ -n "$running" ]; do
+    job=${running%% *}
+    if kill -0 "${job#*:}" 2>/dev/null; then running=${running#* }; else reap; fi
+  done
+  put_off=''
 }
 read_status() { [ -e "$dir/$1.rc" ] && read -r rc <"$dir/$1.rc" || rc=none; }
 """

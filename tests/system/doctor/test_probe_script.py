@@ -18,6 +18,9 @@ from backends.doctor.checks.storage.mounts import list_hung_mounts
 from backends.model.findings import Probe, ProbeResult
 from support.waiting import until
 
+SHELLS = [("sh", "-s"), ("bash", "--posix", "-s")]
+"""The `sh` of Debian, and that of Red Hat and SUSE."""
+
 
 @pytest.fixture
 async def host() -> AsyncIterator[LocalHost]:
@@ -33,7 +36,7 @@ async def ask(
     return one_round.parse(answer.stdout, probes)
 
 
-@pytest.mark.parametrize("shell", [("sh", "-s"), ("bash", "-s")], ids=" ".join)
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
 async def test_each_probe_has_its_own_output_and_exit_status(
     host: LocalHost, shell: tuple[str, ...]
 ) -> None:
@@ -183,9 +186,19 @@ async def test_nothing_is_started_for_a_probe_whose_needs_the_node_lacks(host, t
     assert [each.name for each in tmp_path.iterdir()] == ["has"]
 
 
-@pytest.mark.parametrize("shell", [("sh", "-s"), ("bash", "-s")], ids=" ".join)
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
 async def test_probes_that_hang_in_every_turn_keep_no_other_from_its_answer(host, shell):
     hung = [Probe(f"hung {n}", f"sleep 600; : {n}", limit_s=3) for n in range(6)]
     others = [Probe(str(n), f"sleep 0.{n}; exit {n}") for n in range(9)]
     outputs = await ask(host, *hung, *others, shell=("env", "OMP_NUM_THREADS=1", *shell))
     assert [each.exit_status for each in outputs.values()] == [None] * 6 + [*range(9)]
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+async def test_a_probe_that_ends_at_a_tick_keeps_its_exit_status(host, shell, tmp_path):
+    """The ticks come hundreds of times a second, so that many of them meet the end of a probe."""
+    (tmp_path / "sleep").write_text("#!/bin/sh\nexec /bin/sleep 0.002")
+    (tmp_path / "sleep").chmod(0o755)
+    probes = [Probe(str(n), f"exit {n % 100}", limit_s=3600) for n in range(300)]
+    outputs = await ask(host, *probes, shell=("env", f"PATH={tmp_path}:/usr/bin:/bin", *shell))
+    assert [each.exit_status for each in outputs.values()] == [n % 100 for n in range(300)]
