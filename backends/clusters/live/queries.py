@@ -58,7 +58,8 @@ class _Answers:
     def __init__(self, cib: bytes) -> None:
         self.cib = cib
         self._known: dict[bytes, CommandResult] = {}
-        self._asking: dict[bytes, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._asking: dict[tuple[Host, bytes], asyncio.Lock] = defaultdict(asyncio.Lock)
+        """For each node, so that one that hangs holds up no other."""
 
     @property
     def is_full(self) -> bool:
@@ -67,7 +68,7 @@ class _Answers:
     async def ask(self, host: Host, argv: Sequence[str], stdin: bytes) -> CommandResult:
         if (key := await run_in_thread(_identify, argv, stdin)) is None:
             return await _ask_scheduler(host, argv, stdin)
-        async with self._asking[key]:
+        async with self._asking[host, key]:
             answer = self._known.get(key) or await _ask_scheduler(host, argv, stdin)
             self._keep(key, answer)
             return answer

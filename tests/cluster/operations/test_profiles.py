@@ -141,7 +141,7 @@ IN_EVERY_RUN = {
     "unprobed": fails,
     "unfenced": loses_its_target,
 }
-"""The others take an hour: `make test-profiles`."""
+"""The others take an hour: `make test-lab SUITE=profiles`."""
 
 
 def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:

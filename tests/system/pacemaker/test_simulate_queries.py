@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from backends.aio.race import cancel
 from backends.backend import CommandResult
 from backends.clusters.live.queries import Queries
 from backends.clusters.ssh.local import LocalHost
@@ -136,6 +137,24 @@ class TestPredictions:
         assert len(host.received) == asked
         scheduler._pacemaker_watcher.reading.cib_text = fifty(rsc_defaults=STICKY)
         assert await scheduler.simulate(()) == ()
+
+    async def test_a_question_does_not_wait_for_the_same_one_on_a_node_that_hangs(self):
+        asked = asyncio.Event()
+
+        class Hung(ThisMachine):
+            async def run(self, argv, **_):
+                asked.set()
+                await asyncio.Future()
+
+        hosts = {"alpha": Hung()}
+        scheduler = queries(fifty(rsc_defaults=STICKY), hosts)
+        first = asyncio.create_task(scheduler.simulate(()))
+        await asked.wait()
+        hosts["alpha"] = ThisMachine()  # as when another node is queried from now on
+        second = asyncio.create_task(scheduler.simulate(()))
+        await until(second.done, "the answer of the other node")
+        assert second.result() == ()
+        await cancel(first)
 
     @pytest.mark.parametrize("defaults", [STICKY, ""], ids=["part", "whole"])
     async def test_a_prediction_is_asked_for_again_only_for_another_cib(self, defaults):
