@@ -6,7 +6,7 @@ import shutil
 import sys
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from zipfile import ZipFile
+from zipfile import ZipFile, ZipInfo
 
 from contents import find_parts, write_contents
 from toolchain import CONDA_MODULES, GLIBC, PYTHON, ROOT, SITE, STDLIB, installed_packages, run
@@ -59,8 +59,10 @@ def install_python(prefix: Path, tree: Path) -> Path:
     _copy(prefix / f"bin/python{PYTHON}", python)
     shutil.copytree(prefix / STDLIB, tree / STDLIB, ignore=shutil.ignore_patterns(*_UNUSED_MODULES))
     # Even with -I, Python searches every parent folder for this file before it looks for an
-    # unpacked library. Other users can write to some, such as /tmp. An empty one ends the search.
-    ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w").close()
+    # unpacked library. Other users can write to some, such as /tmp. unzip(1), and so lintian,
+    # takes an archive without a member for a broken one.
+    with ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w") as archive:
+        archive.writestr(ZipInfo("README"), "Ends Python's search for its standard library.\n")
     return python
 
 
