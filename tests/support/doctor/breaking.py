@@ -86,7 +86,7 @@ def libvirtd(
 
 @contextmanager
 def spare(lab: Lab, **parameters: str) -> Iterator[str]:
-    """A VM more, that does not run, with these parameters; its id."""
+    """A VM more, that may migrate live but does not run, with these parameters; its id."""
     xml = lab.run("alpha", "cat", "/srv/lab/vm/web1.xml").replace("web1", "spare")
     uuid = xml.partition("<uuid>")[2].partition("</uuid>")[0]
     file = "/srv/lab/vm/spare.xml"
@@ -99,7 +99,8 @@ def spare(lab: Lab, **parameters: str) -> Iterator[str]:
         '<primitive id="spare" class="ocf" provider="heartbeat" type="VirtualDomain">'
         f'<instance_attributes id="spare-parameters">{pairs}</instance_attributes>'
         '<meta_attributes id="spare-meta"><nvpair id="spare-role" name="target-role" '
-        'value="Stopped"/></meta_attributes></primitive>'
+        'value="Stopped"/><nvpair id="spare-live" name="allow-migrate" value="true"/>'
+        "</meta_attributes></primitive>"
     )
     create = ("cibadmin", "--create", "--scope", "resources", "--xml-text")
     delete = ("cibadmin", "--delete", "--xml-text", '<primitive id="spare"/>')
