@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from itertools import pairwise
 
 from backends.history.inputs.partitions import of_the_cluster
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import LOST, NodeState
-from backends.model.errors import Refused
+from backends.model.errors import Refused, VmferryError
+from backends.model.plan import Transition
 
 _MOST_FILES = 200
 
@@ -19,7 +22,13 @@ async def read_displaced(record: ClusterHistory, node: str) -> tuple[str, ...]:
     records are out of reach."""
     await record.ready()
     newest = record.files[-_MOST_FILES:]
-    vms = list_displaced(await record.span(newest[0].at), node) if newest else ()
+    inputs = await record.span(newest[0].at) if newest else ()
+    decisions: dict[str, Transition] = {}
+    for last, each in pairwise(of_the_cluster(inputs)):
+        if each.nodes.get(node) in LOST and last.nodes.get(node) not in LOST:
+            with suppress(VmferryError):
+                decisions[last.name] = await record.decided(last)
+    vms = list_displaced(inputs, node, decisions)
     if not vms and record.unreachable:
         raise Refused(
             f"it is not known which VMs ran on {node}, because Pacemaker's records of "
@@ -29,12 +38,15 @@ async def read_displaced(record: ClusterHistory, node: str) -> tuple[str, ...]:
     return vms
 
 
-def list_displaced(inputs: Sequence[TransitionInput], node: str) -> tuple[str, ...]:
+def list_displaced(
+    inputs: Sequence[TransitionInput], node: str, decisions: Mapping[str, Transition]
+) -> tuple[str, ...]:
     """Return the VMs that ran on the node when it failed or went into standby, and have not been
     back since.
 
     A fencing by hand erases the node's history before the scheduler's next input. Its VMs are
-    then those of the previous input that run nowhere now."""
+    then those that run nowhere now, and that the previous input had there or sent there.
+    `decisions`: by the name of such an input."""
     previous: set[str] = set()
     displaced: set[str] = set()
     for each in of_the_cluster(inputs):
@@ -43,5 +55,7 @@ def list_displaced(inputs: Sequence[TransitionInput], node: str) -> tuple[str, .
             displaced |= residents | {vm for vm in previous if not active_on(each, vm)}
         else:
             displaced -= residents
-        previous = residents
+        decided = decisions.get(each.name, ())
+        sent = {a.resource for a in decided if a.target == node and not a.is_blocked}
+        previous = residents | {vm.id for vm in each.cib.vms if vm.id in sent}
     return tuple(sorted(displaced))

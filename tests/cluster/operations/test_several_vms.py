@@ -23,6 +23,11 @@ def test_two_vms_stop_in_one_write_and_start_again(operator, aftermath, lab):
 
 @pytest.mark.variant
 def test_vms_go_home_after_a_failover_that_vmferry_did_not_see(operator, aftermath, lab):
+    # No input of the scheduler shows a VM that has started since the last one.
+    for role, node in (("Stopped", None), ("Started", "alpha")):
+        lab.cluster.ask("crm_resource", "-r", "web2", "--meta", "-p", "target-role", "-v", role)
+        lab.wait(lambda node=node: lab.where("web2") == node, PATIENCE_S, f"web2 is {role}")
+        rest(lab)
     # After a reboot, alpha would be back before its VMs have started elsewhere.
     lab.run("bravo", "stonith_admin", "--fence", "alpha")
     lab.wait(

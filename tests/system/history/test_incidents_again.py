@@ -30,5 +30,5 @@ def test_cause_object_and_who_are_right(sample: Path) -> None:
 def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
     kept = Kept.read(SAMPLES / "bookworm/the_dc_was_killed.tar.xz")
     first = kept.inputs[0]
-    found = {node: vms for node in first.nodes if (vms := list_displaced(kept.inputs, node))}
+    found = {node: vms for node in first.nodes if (vms := list_displaced(kept.inputs, node, {}))}
     assert found == {kept.fencings[-1].node: (kept.truth.subject,)}
