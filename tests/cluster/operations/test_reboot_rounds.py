@@ -12,7 +12,7 @@ from lab import Lab
 from lab.pace import slowed
 from support.engine.acting import modify
 from support.engine.aftermath import Aftermath, configuration
-from support.engine.interrupted_command import CommandLine, Result, moves
+from support.engine.interrupted_command import CommandLine, Result, clears, moves
 from support.engine.node_witness import boot_ids, dc, rebooted_since, watched
 from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
@@ -74,23 +74,27 @@ def test_rolling_reboot_finishes_after_a_kill_at_each_step(
 ) -> None:
     points = {
         "alpha": [
-            "after on-fail",
+            f"before {moves('web.')}",  # the same write sets on-fail=block
             f"after {moves('web.')}",
-            "after crm_standby.*--update",
+            "after crm_standby.*alpha.*--update",
             "before ^reboot",
             f"after {moves('web.', 'alpha')}",
+            f"after {clears('web.')}",  # the same write reverts it
         ],
         "bravo": ["after target-role", "after ^reboot", "after cli-prefer-db1"],
         "charlie": [
-            "before crm_standby.*--update",
-            "after crm_standby.*--delete",
+            "before crm_standby.*charlie.*--update",
+            "after crm_standby.*charlie.*--delete",
             "after crm_attribute.*charlie.*--delete",
         ],
     }
     with nothing_left(vmferry, aftermath, *lab.nodes):
         first = vmferry.kill(*BEGIN, *MIXED, "--protect", at="after crm_attribute")
-        turns = [point for each in plan_of(first)["nodes"] for point in points[each["node"]]]
-        runs = [vmferry.kill(*CONTINUE, at=point) for point in (*turns, "after cibadmin.*<op ")]
+        order = [each["node"] for each in plan_of(first)["nodes"]]
+        turns = [point for node in order for point in points[node]]
+        if (last_write := f"after crm_attribute.*{order[-1]}.*--delete") not in turns:
+            turns.append(last_write)
+        runs = [vmferry.kill(*CONTINUE, at=point) for point in turns]
         runs.append(vmferry.run(*CONTINUE))
     assert sum(each.sent.count("reboot") for each in runs) == len(lab.nodes)
 
