@@ -6,6 +6,7 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
+from signal import SIGKILL
 
 import pytest
 
@@ -153,10 +154,10 @@ def test_a_target_that_refuses(vmferry, aftermath, words):
 @both_commands
 def test_vmferry_is_killed_before_the_timeout(vmferry, aftermath, words):
     lab = vmferry.lab
-    with busy_after_the_plan(lab, aftermath) as resume, ThreadPoolExecutor() as beside:
-        resumed = beside.submit(lambda: (lab.wait(lambda: is_protected(lab), 90, "it"), resume()))
-        vmferry.kill(*words, at=f"after setmaxdowntime {VM}")
-        resumed.result()
+    with busy_after_the_plan(lab, aftermath) as resume:
+        # libvirt resumes no guest once its copy has begun.
+        steered = f"after setmaxdowntime {VM}"
+        vmferry.run(*words, at=BEFORE_THE_MOVE, then=resume, killed_at=steered, code=-SIGKILL)
         lab.wait(lab.cluster.failures, PATIENCE_S, "the timeout")
         vmferry.run("clear", VM, "--yes", code=0)
         check_stayed(vmferry, aftermath)

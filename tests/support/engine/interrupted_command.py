@@ -66,16 +66,20 @@ class CommandLine:
         code: int = 0,
         at: str = "",
         then: Callable[[], object] | None = None,
+        killed_at: str = "",
         impatient: bool = False,
     ) -> Result:
         """Run a command, and assert its exit code. At the point `at` it waits for `then`, or is
-        killed. `impatient`: it waits seconds for a new boot id, instead of minutes."""
+        killed. `killed_at`: a later point. `impatient`: it waits seconds for a new boot id,
+        instead of minutes."""
         hosts = [f"--host={node}" for node in self.lab.nodes]
         argv = [*words, "--json", f"--ssh-config={self.lab.ssh_config}", *hosts]
-        result, reached = Result(), False
-        print(time.strftime("%X"), "vmferry", *words, at)
+        points = [point for point in (at, killed_at) if point]
+        argv = [json.dumps(points), str(impatient), *argv]
+        result, reached = Result(), []
+        print(time.strftime("%X"), "vmferry", *words, *points)
         with subprocess.Popen(
-            [sys.executable, "-m", "support.engine.interrupted_command", at, str(impatient), *argv],
+            [sys.executable, "-m", "support.engine.interrupted_command", *argv],
             env={
                 "PATH": "/usr/bin:/bin",
                 "HOME": str(self.home),
@@ -91,8 +95,8 @@ class CommandLine:
                 for line in process.stdout:
                     print(time.strftime("%X"), line[:600].rstrip())
                     if line == "reached\n":
-                        reached = True
-                        if then is None:
+                        reached.append(points[len(reached)])
+                        if then is None or reached[-1] == killed_at:
                             process.kill()
                         else:
                             then()
@@ -106,7 +110,7 @@ class CommandLine:
                 process.wait()
             finally:
                 process.kill()
-        assert (process.returncode, reached) == (code, bool(at)), result.said
+        assert (process.returncode, reached) == (code, points), result.said
         return result
 
     def kill(self, *words: str, at: str) -> Result:
@@ -114,17 +118,16 @@ class CommandLine:
 
 
 def main() -> None:
-    point, impatient = sys.argv.pop(1), sys.argv.pop(1)
+    points, impatient = json.loads(sys.argv.pop(1)), sys.argv.pop(1)
     if impatient == str(True):
         boot_id.GOES_DOWN_WITHIN_S = fence_test.CUT_WITHIN_S = SHORT_S
         boot_id.BOOTS_WITHIN_S = 6 * SHORT_S
-    when, _, pattern = point.partition(" ")
     send = LiveWriter.send
 
     async def hold(now: str, command: Command) -> None:
-        nonlocal when
+        when, _, pattern = (points[0] if points else "").partition(" ")
         if now == when and re.search(pattern, str(command)):
-            when = ""
+            del points[0]
             print("reached", flush=True)
             await asyncio.to_thread(sys.stdin.readline)
 
