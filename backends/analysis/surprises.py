@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from backends.analysis.op_history import calls, failed_migration, places, was_started
+from backends.analysis.states import standing_text
 from backends.model.cluster import LOST, VM, Cluster, Failure, VMState
 from backends.model.text import all_of
 
@@ -54,6 +55,13 @@ class GuestLedger:
             if len(nodes) > max(1, len(_copies(self._first, vm.id))):
                 sentences[vm.id] = f"{vm.id} RUNS TWICE, on {all_of(nodes)}"
         return sentences
+
+    def describe(self, name: str) -> str | None:
+        """Say where a VM is, and whether its guest has kept running; `None` if it is no VM."""
+        if (vm := self._last.vm(name)) is None:
+            return None
+        has_run_on = name in self.guests and _is_up(self._last, vm) and not self._fate(name)
+        return f"{standing_text(vm)}{', and was not restarted' if has_run_on else ''}"
 
     def missing(self) -> set[str]:
         """The guests that libvirt no longer finds, though Pacemaker has not noticed their end."""

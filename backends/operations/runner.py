@@ -80,7 +80,8 @@ async def safe_path(
         if proposal.stops_cluster:
             yield run
             return
-        check = ClosingCheck(run, (*consent.stopped, *proposal.dead), proposal.actions)
+        consented = (*consent.stopped, *proposal.dead)
+        check = ClosingCheck(run, consented, proposal.actions, proposal.name)
         async with check.watching(), supervise(run, run.safeguards) as supervised:
             await protect_permanently(supervised)
             yield supervised

@@ -27,6 +27,8 @@ class ClosingCheck:
     """Watches all guests while an operation runs inside `watching()`.
 
     `consented`: the guests that may stop. `actions`: what the plan expects the scheduler to do.
+    `subject`: what the operation is about. Harm to another guest replaces the report of success,
+    so the error also says how this VM has fared.
     """
 
     def __init__(
@@ -34,10 +36,11 @@ class ClosingCheck:
         run: Run,
         consented: Collection[str],
         actions: Iterable[Action] = (),
+        subject: str = "",
     ) -> None:
         self._backend = backend = run.backend
         self._journal, self._supervisor = run.journal, run.supervisor
-        self._consented = consented
+        self._consented, self._subject = consented, subject
         self._expected = {_resource(action.resource) for action in actions}
         self._began = time.time()
         self._earlier = {migration.vm for migration in backend.cluster.migrations}
@@ -66,9 +69,10 @@ class ClosingCheck:
                 raise conclude(setbacks, self._backend.cluster) from error
         if surprises := self._surprises() | await find_copies(self._backend, self._expected):
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
-            raise WorkflowFailed(
-                "; ".join((*surprises.values(), *await self._explain_failures())), fix=fix
-            )
+            texts = [*surprises.values(), *await self._explain_failures()]
+            if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
+                texts.append(own)
+            raise WorkflowFailed("; ".join(texts), fix=fix)
 
     async def settle(self) -> None:
         """Wait, once, until the transitions have ended. Raises `WorkflowFailed` if that is not

@@ -134,6 +134,7 @@ async def test_migration_with_a_node_dying_meanwhile(
             told = await how_it_ended(task)
             if lost == "charlie":
                 assert backend.cluster.queried_node != "charlie"
+                assert "web2" in told, told
         await until(lambda: fenced(backend, lost), f"{lost} fenced")
         lab.start(lost)
         lab.wait_online()

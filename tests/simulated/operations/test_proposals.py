@@ -232,6 +232,21 @@ async def test_a_bystander_that_came_to_harm_is_named_instead_of_a_success(conte
     assert not any(each.stage is Stage.DONE for each in reports)
 
 
+@pytest.mark.parametrize(
+    ("vm", "ending"),
+    [
+        ("web1", "; web1 is running on bravo, and was not restarted"),
+        ("legacy-erp", "; legacy-erp is running on bravo"),
+    ],
+    ids=["live", "by a restart"],
+)
+async def test_harm_to_a_bystander_does_not_hide_how_a_move_has_ended(context, vm, ending):
+    proposal = await propose_move(context, [vm], "bravo")
+    meanwhile(context.backend, '"delete"', partial(restart_cache, context.backend))
+    error = await failure_of(confirm_and_run(proposal))
+    assert error.what.startswith("cache was restarted") and error.what.endswith(ending)
+
+
 async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context):
     operation = start_operation(context.backend, context.journal, lambda _: None)
     async with operation as run, ClosingCheck(run, ()).watching():
