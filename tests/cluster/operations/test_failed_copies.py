@@ -6,7 +6,15 @@ from lab.pace import held, hurried, restarted_libvirtd
 from search.oracle import observe
 from support.engine.acting import foreign_move, modify
 from support.engine.aftermath import in_maintenance
-from support.engine.copies import Log, fail_copy, is_copying, order_after, rest, without_trace
+from support.engine.copies import (
+    Log,
+    epoch,
+    fail_copy,
+    is_copying,
+    order_after,
+    rest,
+    without_trace,
+)
 from support.engine.operator import DONE, FAILED
 from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
@@ -74,8 +82,14 @@ def test_protection_outlasts_a_failure_timeout(operator, aftermath, lab):
 
 @pytest.mark.variant
 def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, aftermath, lab):
-    tie = '<rsc_colocation id="tie" rsc="web2" with-rsc="web1" score="INFINITY"/>'
-    modify(lab, f"<constraints>{tie}</constraints>")
+    """In a chain of colocations two VMs are still copied at once: web1 and web2, after app1."""
+    ties = (
+        f'<rsc_colocation id="{vm}-tie" rsc="{vm}" with-rsc="{primary}" score="INFINITY"/>'
+        for vm, primary in (("web2", "web1"), ("app1", "web2"))
+    )
+    operator.run("migrate", "app1", "alpha", "--yes").expect(DONE)
+    modify(lab, f"<constraints>{''.join(ties)}</constraints>")
+    log = Log(lab)
     with (
         without_trace(lab, aftermath, warned=("web1", "web2")),
         operator.running("migrate", "web1", "bravo", "--yes") as move,
@@ -83,7 +97,7 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
         with held(lab, "web1", "web2"):
             move.until(lambda: is_copying(lab, "web1") and is_copying(lab, "web2"), "both copies")
             fail_copy(lab, "web2")
-            move.until(lambda: in_maintenance(lab), "the guard of web1")
+            move.until(lambda: "web1" in log.list_guarded(), "the guard of web1")
         with hurried(lab):
             ended = move.end().expect(FAILED)
         assert "the cluster changed" not in ended.said
@@ -111,17 +125,29 @@ def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
 
 @pytest.mark.variant
 def test_a_recovery_waits_for_the_vm_that_returns_because_of_it(operator, aftermath, lab):
-    """web2 makes room for app1, and goes back as soon as app1 is found on charlie."""
+    """web2 makes room for app1, and goes back as soon as app1 is found on charlie.
+
+    The move is made by hand, since vmferry would let web2 wait until app1 has arrived.
+    """
     apart = '<rsc_colocation id="apart" rsc="web2" with-rsc="app1" score="-INFINITY"/>'
     away = '<rsc_location id="away" rsc="web2" node="bravo" score="-INFINITY"/>'
     modify(lab, f"<constraints>{apart}{away}</constraints>")
+    modify(lab, '<op id="app1-migrate_to" on-fail="block"/>')
     aftermath.begin()
-    with operator.running("migrate", "app1", "alpha", "--yes") as move:
-        with held(lab, "app1"):
-            move.until(lambda: is_copying(lab, "app1", "charlie"), "the copy")
-            lab.wait_for_vm("web2", "charlie")
-            fail_copy(lab, "app1", "charlie")
-        move.end().expect(FAILED)
+    with held(lab, "app1"):
+        foreign_move(lab, "app1", "alpha")
+        lab.wait(lambda: is_copying(lab, "app1", "charlie"), PATIENCE_S, "the copy")
+        lab.wait_for_vm("web2", "charlie")
+        fail_copy(lab, "app1", "charlie")
+    lab.wait(lab.cluster.failures, PATIENCE_S, "the failure")
+    with operator.running("abort", "app1", "--yes") as recovery:
+        with held(lab, "web2"):
+            recovery.until(lambda: is_copying(lab, "web2", "charlie"), "the return of web2")
+            before = epoch(lab)
+            lab.wait_guest("web2", after_ticks=lab.guest("web2").ticks + 5)
+            assert epoch(lab) == before, "the configuration was changed during the copy"
+            assert in_maintenance(lab), "app1 was released before web2 had arrived"
+        recovery.end().expect(DONE)
     assert (lab.where("app1"), lab.where("web2")) == ("charlie", "alpha")
     aftermath.check()
 
