@@ -62,7 +62,7 @@ def install_python(prefix: Path, tree: Path) -> Path:
     # unpacked library. Other users can write to some, such as /tmp. unzip(1), and so lintian,
     # takes an archive without a member for a broken one.
     with ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w") as archive:
-        archive.writestr(ZipInfo("README"), "Ends Python's search for its standard library.\n")
+        archive.writestr(ZipInfo("empty"), "")
     return python
 
 
