@@ -74,10 +74,10 @@ async def give_up(
     node, cluster = intent.node, run.cluster
     held = _vms_with_move_constraint(run, intent)
     stay = [vm.id for vm in on_node(cluster, node)]
-    cause = f"{why}: {failure}" if failure is not None else why
+    cause = f"; {failure}" if failure is not None else ""
     still = f"{_names(stay)} on it" if stay else "nothing on it"
     raise WorkflowFailed(
-        f"the evacuation ended early; {node} is not in standby, and has {still}: {cause}",
+        f"the evacuation ended early ({why}); {node} is not in standby, and has {still}{cause}",
         where=node,
         fix=(
             f"the constraints of {_names(held)} remain, because these VMs would return without "

@@ -89,7 +89,7 @@ async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressP
     try:
         await printer.follow(partial(resume, backend, entry))
     except VmferryError as error:
-        printer.print_text(f"that failed: {error}")
+        printer.print_text(f"that failed; {error}")
     except asyncio.CancelledError:
         printer.print_text("detached: it remains unfinished until the next start")
         raise
