@@ -59,8 +59,8 @@ def install_python(prefix: Path, tree: Path) -> Path:
     _copy(prefix / f"bin/python{PYTHON}", python)
     shutil.copytree(prefix / STDLIB, tree / STDLIB, ignore=shutil.ignore_patterns(*_UNUSED_MODULES))
     # Even with -I, Python searches every parent folder for this file before it looks for an
-    # unpacked library. Other users can write to some, such as /tmp. unzip(1), and so lintian,
-    # takes an archive without a member for a broken one.
+    # unpacked library. Other users can write to some, such as /tmp. This one ends the search.
+    # It has a member, or lintian would call it broken.
     with ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w") as archive:
         archive.writestr(ZipInfo("empty"), "")
     return python

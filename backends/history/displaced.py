@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from itertools import pairwise
 
 from backends.history.inputs.partitions import of_the_cluster
@@ -19,20 +18,24 @@ _MOST_FILES = 200
 
 async def read_displaced(record: ClusterHistory, node: str) -> tuple[str, ...]:
     """Return `list_displaced` for the newest inputs. Raises `Refused` if it finds no VM while
-    records are out of reach."""
+    records or the scheduler are out of reach."""
     await record.ready()
     newest = record.files[-_MOST_FILES:]
     inputs = await record.span(newest[0].at) if newest else ()
     decisions: dict[str, Transition] = {}
+    doubt = None
     for last, each in pairwise(of_the_cluster(inputs)):
         if each.nodes.get(node) in LOST and last.nodes.get(node) not in LOST:
-            with suppress(VmferryError):
+            try:
                 decisions[last.name] = await record.decided(last)
+            except VmferryError:
+                doubt = f"the scheduler could not replay {last.name}"
+    if record.unreachable:
+        doubt = f"Pacemaker's records of {', '.join(record.unreachable)} cannot be read"
     vms = list_displaced(inputs, node, decisions)
-    if not vms and record.unreachable:
+    if not vms and doubt:
         raise Refused(
-            f"it is not known which VMs ran on {node}, because Pacemaker's records of "
-            f"{', '.join(record.unreachable)} cannot be read",
+            f"it is not known which VMs ran on {node}, because {doubt}",
             fix="move them by name with `vmferry move`",
         )
     return vms

@@ -3,6 +3,8 @@
 import json
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.history.record import ClusterHistory
+from backends.model.errors import TimedOut
 from support.cli.scene import calm, on
 from support.workflow_helpers import leave_room, written
 
@@ -24,6 +26,18 @@ def test_failback_finds_the_vms_of_a_failover_that_vmferry_did_not_see(vmferry):
     assert (ended.code, on(backend, "charlie")) == (0, former), ended.err
     assert vmferry("move", min(former), "bravo", "--yes", on=backend).code == 0
     assert "nothing to do" in vmferry("failback", "charlie", "--yes", on=backend).err
+
+
+def test_failback_without_the_scheduler_never_says_that_nothing_is_to_do(vmferry, monkeypatch):
+    async def time_out(*_):
+        raise TimedOut("crm_simulate gave no answer")
+
+    monkeypatch.setattr(ClusterHistory, "decided", time_out)
+    backend, former = after_failover("charlie")
+    assert vmferry("failback", "charlie", "--yes", on=backend).code == 0
+    assert on(backend, "charlie") == former
+    again = vmferry("failback", "charlie", "--yes", on=backend)
+    assert again.code == 4 and "it is not known which VMs ran on charlie" in again.err
 
 
 def test_failback_is_refused_while_the_node_is_down(vmferry):
