@@ -42,6 +42,8 @@ class Difference(Struct, frozen=True):
     """The positions of a device among those with its tag."""
     is_overlay: bool = False
     """Whether the definition names a backing file of the guest's disk."""
+    has_state: bool = False
+    """Whether what is lost holds data. Anything else can simply be attached again."""
 
     @property
     def is_of_disk(self) -> bool:
@@ -101,7 +103,10 @@ def _compare_disks(own: Sequence[Disk], others: Sequence[Disk]) -> Iterator[Diff
         elif disk:
             subject = f"{disk.device} {disk.target}"
             lost = "" if disk.device in _REMOVABLE else f"its {subject} ({disk.source})"
-            yield Difference("disk", subject, disk.source or "", None, lost, i, k)
+            has_state = bool(lost) and disk.writable
+            yield Difference(
+                "disk", subject, disk.source or "", None, lost, i, k, has_state=has_state
+            )
         elif other:
             subject = f"{other.device} {other.target}"
             yield Difference("disk", subject, None, other.source or "", "", i, k)
@@ -115,7 +120,8 @@ def _describe_other_data(disk: Disk, other: Disk, i: int | None, k: int | None) 
         lost = f"the current backing chain of its disk {disk.target}"
         values = " on ".join(own), " on ".join(others)
     lost = "" if disk.device in _REMOVABLE else lost
-    return Difference("disk", f"disk {disk.target}", *values, lost, i, k, others[0] in own[1:])
+    is_overlay, has_state = others[0] in own[1:], bool(lost) and disk.writable
+    return Difference("disk", f"disk {disk.target}", *values, lost, i, k, is_overlay, has_state)
 
 
 def _list_layers(disk: Disk) -> list[str]:
@@ -142,9 +148,26 @@ def _compare_devices(guest: Domain, definition: Domain) -> Iterator[Difference]:
                     yield Difference(tag, str(device), _detail(device), _detail(other), "", i, k)
             elif device and not device.implicit:
                 lost = f"its {device}" if tag in _HOT_PLUGGED or tag == "tpm" else ""
-                yield Difference(tag, str(device), _detail(device), None, lost, i, k)
+                yield Difference(
+                    tag,
+                    str(device),
+                    _detail(device),
+                    None,
+                    lost,
+                    i,
+                    k,
+                    has_state=_has_state(device),
+                )
             elif other and not other.implicit:
                 yield Difference(tag, str(other), None, _detail(other), "", i, k)
+
+
+def _has_state(device: Device) -> bool:
+    if device.tag == "memory":
+        return device.model in ("nvdimm", "virtio-pmem")
+    if device.tag == "hostdev":
+        return device.kind in ("scsi", "scsi_host")  # These are disks.
+    return device.tag == "tpm"
 
 
 def _has_same_name(device: Device, other: Device) -> bool:
@@ -173,7 +196,7 @@ def _compare_machines(guest: Domain, other: Domain) -> Iterator[Difference]:
     needs_uuid = guest.tpm and other.tpm and guest.tpm.path != other.tpm.path
     if guest.uuid and guest.uuid != other.uuid and (other.uuid or needs_uuid):
         lost = "the state of its TPM" if needs_uuid else ""
-        yield Difference("uuid", "the UUID", guest.uuid, other.uuid, lost)
+        yield Difference("uuid", "the UUID", guest.uuid, other.uuid, lost, has_state=bool(lost))
     if guest.current_vcpus != other.current_vcpus:
         is_plugged = guest.vcpus == other.vcpus and guest.current_vcpus > other.current_vcpus
         counts = str(guest.current_vcpus), str(other.current_vcpus)

@@ -1,6 +1,7 @@
 """What the commands do with a guest that differs from its config file."""
 
 import json
+import re
 
 import pytest
 
@@ -187,3 +188,26 @@ def test_an_image_that_only_the_file_names_has_to_exist(site, monkeypatch):
 def test_a_stop_says_that_the_comparison_got_no_answer(site, monkeypatch, probe):
     answer_with(monkeypatch, probe, ProbeResult())
     assert "NOT CHECKED" in site.run(f"stop {VM} --allow-reboot --dry-run", None)
+
+
+def without(tag, xml):
+    edited = re.sub(f"<{tag} .*?</{tag}>", "", xml, count=1, flags=re.DOTALL)
+    assert edited != xml
+    return edited
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"restart {VM} --yes --allow-reboot",
+        f"stop {VM} --yes --allow-reboot",
+        "shutdown-cluster --yes",
+        "check",
+        "audit",
+    ],
+)
+def test_a_device_without_state_that_the_file_lacks_changes_no_exit_code(vmferry, site, line):
+    untouched = vmferry(*line.split(), on=SimulatedBackend(3, 12, speed=10, scenario="calm"))
+    assert untouched.code in (0, 1)
+    site.write(without("interface", site.current))
+    assert "STATE LOSS" not in site.run(line, untouched.code)

@@ -155,3 +155,23 @@ def test_the_firmware_that_libvirt_chose_differs_only_by_the_place_of_its_variab
         losses(LIVE.replace("</os>", chosen), FILE.replace("<os>", "<os firmware='efi'>"))
         == expected
     )
+
+
+@pytest.mark.parametrize(
+    ("device", "has_state"),
+    [
+        (DISK, True),
+        ("<tpm><backend type='emulator'/></tpm>", True),
+        ("<memory model='nvdimm'/>", True),
+        ("<hostdev type='scsi'/>", True),
+        (DISK.replace("</disk>", "<readonly/></disk>"), False),
+        (NIC, False),
+        (USB, False),
+        ("<memory model='dimm'/>", False),
+        ("<rng model='virtio'/>", False),
+        ("<input type='tablet'/>", False),
+    ],
+)
+def test_only_a_device_that_holds_data_has_state(device, has_state):
+    (difference,) = compare(parse_domain(plug(LIVE, device)), parse_domain(FILE))
+    assert difference.has_state == has_state

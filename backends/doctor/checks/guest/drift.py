@@ -83,7 +83,7 @@ def _judge_file(
         if each.lost:
             why = f"its next start uses the file, so it loses {each.lost}"
             loss = _report_loss(vm, each, path, why)
-            yield _expect_saving(loss) if is_saved else loss
+            yield _expect_saving(loss) if is_saved and each.has_state else loss
     if edits := [each for each in differences if not each.lost]:
         why = "the file takes effect at the next start: edit it if that is not intended"
         if _saves_config(resource):
@@ -121,12 +121,13 @@ def _report_failing_start(context: CheckContext, seen: str) -> Finding:
 
 
 def _report_loss(vm: VM, difference: Difference, where: str, why: str) -> Finding:
+    loss = Impact(stop=Stop.LOSES_STATE, lost=difference.lost)
     return _finding(
-        State.WRONG if difference.is_of_disk else State.WARNING,
+        State.WRONG if difference.is_of_disk and difference.has_state else State.WARNING,
         difference.describe(where),
         why,
         fixes=(Fix((shlex.join(("vmferry", "fix", vm.id)),)),),
-        impact=Impact(stop=Stop.LOSES_STATE, lost=difference.lost),
+        impact=loss if difference.has_state else HARMLESS,
         code=Code.DRIFT,
     )
 
@@ -187,16 +188,14 @@ def _list_further_losses(context: CheckContext, vm: VM) -> Iterator[tuple[str, D
 
 def _judge_other_nodes(context: CheckContext, vm: VM, path: str) -> Iterator[Finding]:
     for node, each in _list_further_losses(context, vm):
-        is_replaced = each.is_of_disk and each.in_definition is not None
-        yield replace(
-            _report_loss(vm, each, path, f"a start on that node loses {each.lost}"),
-            state=State.WRONG,
-            node=node,
-            paths=(MigrationPath(target=node),),
-            impact=Impact(
-                start=Start.WRONG_DATA if is_replaced else Start.LOSES_STATE, lost=each.lost
-            ),
-        )
+        finding = _report_loss(vm, each, path, f"a start on that node loses {each.lost}")
+        if each.has_state:
+            is_replaced = each.is_of_disk and each.in_definition is not None
+            start = Start.WRONG_DATA if is_replaced else Start.LOSES_STATE
+            finding = replace(
+                finding, state=State.WRONG, impact=Impact(start=start, lost=each.lost)
+            )
+        yield replace(finding, node=node, paths=(MigrationPath(target=node),))
 
 
 def _describe(differences: Sequence[Difference], where: str) -> str:
