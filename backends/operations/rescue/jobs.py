@@ -16,10 +16,11 @@ from backends.analysis.op_history import last_operation
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.model.cluster import VM
-from backends.model.errors import CommandFailed, Refused, WorkflowFailed
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import CommandFailed, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.findings import Probe
 from backends.model.plan import Command
+from backends.model.text import with_reason
 from backends.operations.core.run import Run, start_run
 from backends.operations.core.steps import (
     ProgressCallback,
@@ -32,6 +33,8 @@ NONE = "None"
 NO_DOMAIN = "failed to get domain"
 """What virsh prints if the domain is not on that node."""
 ASK_AGAIN_S = 1.0
+ABORT_AGAIN_S = 3.0
+"""How long a job may outlast an abort that libvirt has accepted, before it gets another."""
 REPORT_EVERY_S = 15.0
 OVERDUE_S = 300.0
 """How long Pacemaker may report `migrate_to` as pending beyond its timeout, as during a fencing."""
@@ -82,36 +85,48 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
 
 
 async def end_copy(run: Run, vm: VM, source: str) -> None:
-    """Abort the migration out of `source` as soon as libvirt has begun it. Raises `WorkflowFailed`
-    if the migration is still pending long after its timeout."""
+    """Abort the migration out of `source` as soon as libvirt has begun it, and again until it has
+    ended. Raises `WorkflowFailed` if the migration is still pending long after its timeout."""
     run, said, said_at = run.about(vm.id), "", 0.0
     end = time.monotonic() + (vm.migrate_to_timeout_s or 0) + run.backend.limit_s(OVERDUE_S)
-    while is_copying(require_vm(run.cluster, vm.id), source):
-        job = await ask_job(run.backend, source, vm.domain or vm.id)
-        if job.kind == MIGRATION_OUT:
-            await abort_job(run, vm, source)
-            return
-        text, now = _waiting(vm, source, job), time.monotonic()
-        if now > end:
+    was_seen = was_accepted = False
+
+    def has_ended(cluster: Cluster) -> bool:
+        return not is_copying(require_vm(cluster, vm.id), source)
+
+    while not has_ended(run.cluster):
+        if time.monotonic() > end:
             raise WorkflowFailed(
                 f"the migration of {vm.id} could not be aborted, and is pending beyond its timeout",
                 fix=f"check Pacemaker and libvirt on {source}, then run `vmferry abort {vm.id}`",
             )
-        if text != said or now > said_at + REPORT_EVERY_S:
-            run.say(Stage.ABORTING, text)
-            said, said_at = text, now
+        job = await ask_job(run.backend, source, vm.domain or vm.id)
+        if job.kind == MIGRATION_OUT:
+            was_seen = True
+            was_accepted = await abort_job(run, vm, source)
+            if was_accepted and await run.until(has_ended, within_s=ABORT_AGAIN_S):
+                return
+        elif was_accepted or (was_seen and job.kind is not None):
+            return  # Pacemaker has yet to notice the end.
+        else:
+            text, now = _waiting(vm, source, job), time.monotonic()
+            if text != said or now > said_at + REPORT_EVERY_S:
+                run.say(Stage.ABORTING, text)
+                said, said_at = text, now
         await asyncio.sleep(ASK_AGAIN_S)
         await run.backend.refresh()
 
 
-async def abort_job(run: Run, vm: VM, source: str) -> None:
-    """Abort the domain's job, which the caller has just seen to be an outgoing migration."""
+async def abort_job(run: Run, vm: VM, source: str) -> bool:
+    """Abort the domain's job, which the caller has just seen to be an outgoing migration. Return
+    whether libvirt has accepted that. If not, the job may have ended by itself, or still run."""
     try:
         await run.on_node(commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
-    except CommandFailed as error:
-        # The job may have ended by itself just before. How it ended is seen next.
-        run.say(Stage.ABORTING, f"there was no job to stop: {error.what}")
+    except (CommandFailed, TimedOut, Unreachable) as error:
+        run.say(Stage.ABORTING, with_reason("libvirt has not confirmed the abort", error.what))
+        return False
     run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    return True
 
 
 def _waiting(vm: VM, source: str, job: Job) -> str:

@@ -127,6 +127,7 @@ async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
     """
     began = due_at = time.monotonic()
     aborted_at: float | None = None
+    is_abort_accepted = False
     while (source := run.cluster.node(intent.source or "")) and source.state not in LOST:
         vm = require_vm(run.cluster, intent.vm)
         job = await ask_job(run.backend, source.name, vm.domain or vm.id)
@@ -154,9 +155,9 @@ async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
         is_futile = (
             target is not None and not can_be_probed(target)
         ) or now > began + ENDED_WITHIN_S
-        if aborted_at is None and (ends or is_futile):
-            aborted_at = now
-            await abort_job(run, vm, source.name)
+        if not is_abort_accepted and (ends or is_futile):
+            aborted_at = aborted_at or now
+            is_abort_accepted = await abort_job(run, vm, source.name)
         await asyncio.sleep(LOOK_AGAIN_S)
 
 

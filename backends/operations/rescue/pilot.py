@@ -29,6 +29,7 @@ from backends.operations.core.measurements import read_pause_ms, record_result
 from backends.operations.core.outcome import Claim, Outcome, Setback, note_setbacks
 from backends.operations.core.release import list_held, prevents_failover
 from backends.operations.core.run import Run
+from backends.operations.core.safeguards import Safeguard
 from backends.operations.core.steps import Stage, is_busy, require_vm
 from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.guard import guard_and_abort, guard_copy
@@ -177,10 +178,10 @@ class Pilot:
             case Step.ABORT | Step.GUARD_AND_ABORT if migration and now.copy:
                 self._give_up(migration, now.copy, why_abort(now, now.copy, migration))
                 if step is Step.ABORT:
-                    return end_copy(self.run, vm, migration.source)
+                    return self._abort(vm, migration.source)
                 self._note(has_rescue=True)
                 protection = now.safeguard if now.is_protected else None
-                return guard_and_abort(self.run, vm, migration.source, protection)
+                return self._guard_and_abort(vm, migration.source, protection)
             case Step.RAISE_PAUSE if migration and now.copy:
                 return self._raise_pause(vm, migration, now.copy.pause_ms)
             case Step.CHECK_REPLICA if migration:
@@ -216,6 +217,21 @@ class Pilot:
             self._fail(error, is_claimed=is_move)
         if is_move:
             self.answer(hazard)
+
+    async def _abort(self, vm: VM, source: str) -> None:
+        try:
+            await end_copy(self.run, vm, source)
+        except VmferryError:
+            self._note(is_given_up=False)  # If the copy goes on, the step is chosen again.
+            raise
+
+    async def _guard_and_abort(self, vm: VM, source: str, protection: Safeguard | None) -> None:
+        try:
+            await guard_and_abort(self.run, vm, source, protection)
+        except VmferryError:
+            is_held = require_vm(self.run.cluster, vm.id).maintenance
+            self._note(is_given_up=False, has_rescue=is_held, is_held=is_held)
+            raise
 
     def _give_up(self, migration: Migration, copy: Copy, cause: AbortCause | None) -> None:
         self._note(is_given_up=True)

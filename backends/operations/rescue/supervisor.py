@@ -40,6 +40,8 @@ from backends.operations.rescue.replicas import ReplicaWatch
 REPORTS_EVERY_S = 30.0
 """After this long without a report, the operator is told what Pacemaker is doing."""
 _RESTS_S = {
+    Step.ABORT: 1.0,
+    Step.GUARD_AND_ABORT: 2.0,
     Step.CHECK_REPLICA: 0.5,
     Step.CHECK_GUEST: 5.0,
     Step.END_HOLDS: 2.0,

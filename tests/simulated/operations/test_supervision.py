@@ -11,7 +11,8 @@ import pytest
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.model.errors import NotPermitted, WorkflowFailed
+from backends.model.errors import CommandFailed, NotPermitted, TimedOut, Unreachable, WorkflowFailed
+from backends.model.meaning import Verb
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
 from backends.operations.change.proposal import propose_change
@@ -24,7 +25,8 @@ from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.move.proposal import propose_move
 from backends.operations.runner import run_proposal, safe_path
 from support.operations.acts import confirm, move, next_start, planned_move
-from support.operations.scene import calm, configured, running_on, typed
+from support.operations.scene import HookedWriter, calm, configured, running_on, typed
+from support.storage import replicas
 from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
@@ -272,4 +274,27 @@ async def test_a_move_does_not_rely_on_the_protection_of_an_earlier_one(scene):
             later = asyncio.create_task(failure_of(scene.run()))
             await scene.backend.advance(5)
     assert "keeps running on alpha" in str(await later)
+    await scene.check(SOURCE)
+
+
+@pytest.mark.parametrize("protect", [True, False])
+@pytest.mark.parametrize("error", [Unreachable, TimedOut, CommandFailed])
+async def test_an_abort_is_repeated_until_the_copy_has_ended(scene, error, protect):
+    backend, lost = scene.backend, []
+
+    async def lose_two_aborts(command):
+        if command.meaning.verb is Verb.ABORT_JOB and len(lost) < 2:
+            lost.append(command)
+            raise error("the abort is lost")
+
+    def split_replicas(progress):
+        if is_copying(progress):
+            replicas.on_drbd(backend, VM, replicas.split(SOURCE))
+
+    replicas.on_drbd(backend, VM, replicas.connected())
+    await scene.given(memory_bytes=4000 * MiB)
+    await scene.plan(protect=protect)
+    backend.writer = HookedWriter(backend.writer, lose_two_aborts)
+    assert "was aborted" in str(await failure_of(confirm(scene.proposal, split_replicas)))
+    assert len(lost) == 2
     await scene.check(SOURCE)
