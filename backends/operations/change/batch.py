@@ -18,6 +18,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.batch_run import describe_batch, finish_batch, join_steps, run_batch
 from backends.operations.change.kinds import SPECS, warning_of
+from backends.operations.change.pins import pin_restart, plan_pins
 from backends.operations.change.plan import why_no_effect
 from backends.operations.change.proposal import draft_change, plan_undo
 from backends.operations.change.run import list_unmet
@@ -116,6 +117,10 @@ async def _draft_batch(
         if not (futile := {c.vm: why for c in changes if (why := why_no_effect(cluster, c, due))}):
             break
         skipped |= futile
+    if wanted[0].kind is ChangeKind.RESTART:
+        pinned, actions = await plan_pins(backend, commands, actions)
+        changes = [replace(each, pinned=pinned) for each in changes]
+        commands = pin_restart(cluster, commands, pinned)
     vms, stopped = [each.vm for each in changes], stopped_guests(cluster, actions)
     names = name_or_count(vms or [each.vm for each in wanted])
     return Proposal(

@@ -15,6 +15,12 @@ from backends.model.errors import CommandFailed, NotPermitted, Refused, Workflow
 from backends.model.plan import Command
 from backends.model.text import some_of
 from backends.operations.change.kinds import SPECS
+from backends.operations.change.pins import (
+    list_halfway,
+    pin_stops,
+    remove_pins,
+    removing_pins_on_failure,
+)
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.run import IDLE_S, make_intent, require_unclaimed
 from backends.operations.core.proposal import Proposal
@@ -46,20 +52,24 @@ async def run_batch(proposal: Proposal[tuple[Change, ...]], run: Run) -> None:
     )
     with run.allowing(proposal.stopped).begin(intent) as part:
         try:
-            await part.change(lambda _: edits, Stage.CHANGING)
+            await part.change(lambda now: pin_stops(now, edits, changes[0].pinned), Stage.CHANGING)
         except (Refused, NotPermitted, CommandFailed):
             part.entry.close("refused", End.REJECTED)
             raise
-        await _follow(part, intent, intent.changes)
+        async with removing_pins_on_failure(part):
+            await _follow(part, intent, intent.changes)
 
 
 async def finish_batch(run: Run, intent: BatchIntent) -> None:
     """Start the VMs that an interrupted restart has left stopped. The first write is never
     repeated, because somebody may have undone it since."""
-    recorded = {record.resource for record in run.records}
+    recorded = list_halfway(run)
     if halfway := [each for each in intent.changes if each.steps[1:] and each.vm in recorded]:
-        await _follow(run, intent, halfway)
+        async with removing_pins_on_failure(run):
+            await _follow(run, intent, halfway)
         return
+    if run.records:
+        await remove_pins(run)
     run.entry.close("nothing left to send")
     text = f"nothing is left to send for {describe_batch(intent)}"
     unmet = [c.vm for c in intent.changes if not _is_reached(run.cluster, c, -1)]
@@ -82,6 +92,7 @@ async def _follow(run: Run, intent: BatchIntent, changes: Sequence[ChangeIntent]
             fix=f"`vmferry why {failed[0]}` shows the cause",
         )
     await settled(run.backend, {each.vm for each in changes})
+    await remove_pins(run)
     run.entry.close("done")
     run.say(Stage.DONE, f"finished {describe_batch(intent)}")
 

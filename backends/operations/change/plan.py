@@ -9,13 +9,14 @@ from msgspec import Struct
 
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
-from backends.model.change import Change, Hold, Outcome, Step
+from backends.model.change import Change, ChangeKind, Hold, Outcome, Step
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.change.kinds import SPECS
 from backends.operations.change.nodes import BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
+from backends.operations.change.pins import plan_pins
 from backends.operations.change.proofs import with_members
 from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.simulation import predict_side_effects
@@ -43,6 +44,9 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         _protect_bystanders(backend, change), backend.simulate(())
     )
     cluster = backend.cluster
+    if change.kind is ChangeKind.RESTART and cluster.vm(change.vm) is not None:
+        pinned, actions = await plan_pins(backend, change.commands, actions)
+        change = replace(change, pinned=pinned)
     stopped = stopped_guests(cluster, actions)
     targets = {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE}
     migrating = [vm for vm in cluster.vms if vm.id in targets]

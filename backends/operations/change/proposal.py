@@ -15,6 +15,7 @@ from backends.model.errors import Refused, Unknown
 from backends.model.overview import Fate, Row
 from backends.model.replace import replace
 from backends.operations.change.kinds import SPECS, warning_of
+from backends.operations.change.pins import pin_restart
 from backends.operations.change.plan import predict_change
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.rules import plan_change
@@ -50,6 +51,8 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
     predicted = await predict_change(context.backend, change)
     change, cluster, spec = predicted.change, context.backend.cluster, SPECS[change.kind]
     commands = change.commands
+    if change.pinned:
+        commands = pin_restart(cluster, commands, change.pinned)
     hazard = spec.hazard.format(change.name)
     warning = warning_of(cluster, change)
     is_final = spec.no_undo and not change.undo

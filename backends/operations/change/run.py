@@ -26,6 +26,12 @@ from backends.model.plan import Action
 from backends.model.resources import Resource
 from backends.model.text import all_of
 from backends.operations.change.kinds import SPECS
+from backends.operations.change.pins import (
+    list_halfway,
+    pin_stops,
+    remove_pins,
+    removing_pins_on_failure,
+)
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.proofs import is_reached, with_members
 from backends.operations.core.run import Run
@@ -57,7 +63,8 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
     await run.about(change.vm).require_permission(change.commands)
     intent = make_intent(run.cluster, change, confirmed)
     with run.begin(intent) as part:
-        await _carry_out(part.allowing(confirmed), intent)
+        async with removing_pins_on_failure(part):
+            await _carry_out(part.allowing(confirmed), intent, change.pinned)
 
 
 def require_unclaimed(run: Run, vms: Collection[str]) -> None:
@@ -106,16 +113,22 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
     elif was_recorded and not run.records:
         entry.close("nothing left to do")
         run.say(Stage.DONE, f"{name}: nothing of it is left in the configuration")
+    elif was_recorded and intent.kind == ChangeKind.RESTART and not list_halfway(run):
+        # The start is not repeated, because a colleague may have stopped the VM since.
+        await remove_pins(run)
+        entry.close("nothing left to send")
+        run.say(Stage.DONE, f"the restart has ended, and {_state(run.cluster, intent)}")
     else:
         await settled(run.backend, {intent.vm})
-        await _carry_out(run, intent)
+        async with removing_pins_on_failure(run):
+            await _carry_out(run, intent)
 
 
 def _is_for_now(step: Step) -> bool:
     return step.command.edit is not None and not step.command.edit.lasts
 
 
-async def _carry_out(run: Run, intent: ChangeIntent) -> None:
+async def _carry_out(run: Run, intent: ChangeIntent, pinned: Sequence[str] = ()) -> None:
     """Send the commands that were not sent yet, and prove each of them. An edit is always made
     again: it changes nothing where it has arrived."""
     sent, concerned = run.entry.sent, {intent.vm} - {""}
@@ -127,7 +140,7 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
         if is_sent and step is not intent.steps[-1]:
             continue
         if not is_sent:
-            concerned |= await _send(run, intent, step, first=number == 0)
+            concerned |= await _send(run, intent, step, pinned, first=number == 0)
         run.say(Stage.FOLLOWING, _waiting(intent, step))
         await _prove(run, intent, step, fenced_before)
         if step.until == Outcome.PROBED and resource is not None:
@@ -135,6 +148,7 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     await settled(run.backend, concerned)
     while await run.supervisor.wait_for_rescues():
         await settled(run.backend, concerned)
+    await remove_pins(run)
     moved = [vm for vm in run.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)]
     trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
     run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)
@@ -172,7 +186,9 @@ def _waiting(intent: ChangeIntent, step: Step) -> str:
     return f"waiting until {name} {words or f'is {step.until}'}"
 
 
-async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> set[str]:
+async def _send(
+    run: Run, intent: ChangeIntent, step: Step, pinned: Sequence[str], *, first: bool
+) -> set[str]:
     """Send one command, and return the resources that Pacemaker acts on because of it."""
     try:
         if step.command.node is None:
@@ -180,7 +196,7 @@ async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> s
                 with suppress(Refused):
                     return await _change(run, step)
                 await run.until(is_calm, within_s=FENCED_WITHIN_S)
-            return await _change(run, step)
+            return await _change(run, step, pinned if first else ())
         await run.on_node(step.command, Stage.CHANGING)
     except (Refused, NotPermitted) as error:
         run.entry.close("refused", End.DONE if isinstance(error, Refused) else End.REJECTED)
@@ -196,8 +212,9 @@ async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> s
     return set()
 
 
-async def _change(run: Run, step: Step) -> set[str]:
-    return {action.resource for action in await run.change(step.command, Stage.CHANGING)}
+async def _change(run: Run, step: Step, pinned: Sequence[str] = ()) -> set[str]:
+    actions = await run.change(lambda now: pin_stops(now, [step.command], pinned), Stage.CHANGING)
+    return {action.resource for action in actions}
 
 
 async def _prove(
