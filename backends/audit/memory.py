@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from backends.analysis.moves.footprint import occupied_bytes
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.cluster import VM, Cluster, Node
@@ -35,6 +36,7 @@ def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
         [size and min(size, needed[name]) for name, size in free],
         [node.free_huge_pages_bytes for node in cluster.nodes],
         [vm.memory_bytes for vm in cluster.vms],
+        may_be_short and [vm.resident_bytes for vm in cluster.vms],
         [vm.on_huge_pages for vm in cluster.vms],
         [
             (each.vm, each.target, may_be_short and (each.percent or 0) // 10)
@@ -62,10 +64,10 @@ def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[
     taken: Counter[tuple[str, bool]] = Counter()
     for each in report.vms:
         if each.target != each.node and (vm := cluster.vm(each.vm)) is not None:
-            taken[each.node, bool(vm.on_huge_pages)] -= vm.memory_bytes or 0
+            taken[each.node, bool(vm.on_huge_pages)] -= occupied_bytes(vm) or 0
     for copy in cluster.migrations:  # the target has given memory for what is copied already
         if (vm := cluster.vm(copy.vm)) is not None and copy.source in report.loss.nodes:
-            copied = round((vm.memory_bytes or 0) * (copy.percent or 0) / 100)
+            copied = round((occupied_bytes(vm) or 0) * (copy.percent or 0) / 100)
             taken[copy.target or "", bool(vm.on_huge_pages)] -= copied
     for each in report.vms:
         vm, node = cluster.vm(each.vm), cluster.node(each.target or "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.moves.footprint import grow_to_maximum, occupied_bytes
 from backends.model.audit import Fate, Loss, LossReport, PlannedMoves, VMFate
 from backends.model.cluster import VM, Cluster, Node, NodeState, Phase, VMState
 from backends.model.commands import standby
@@ -118,14 +119,18 @@ def cluster_after(cluster: Cluster, planned: PlannedMoves, actions: Sequence[Act
     """`actions`: what the scheduler would do for the plan, in order."""
     done = (each for each in actions if each.kind is not ActionKind.FENCE and not each.is_blocked)
     places = {each.resource: each.target for each in done}
+    booting = {each.resource for each in actions if each.kind is not ActionKind.MIGRATE}
     nodes = {node.name: node for node in cluster.nodes}
     vms = []
     for vm in cluster.vms:
         there = places.get(vm.id, vm.node)
         if there != vm.node:
-            for name, sign in ((vm.node, -1), (there, 1)):
-                if name in nodes:
-                    nodes[name] = _loaded(nodes[name], vm, sign)
+            if vm.node in nodes:
+                nodes[vm.node] = _loaded(nodes[vm.node], vm, -1)
+            if vm.id in booting:
+                vm = grow_to_maximum(vm)
+            if there in nodes:
+                nodes[there] = _loaded(nodes[there], vm, 1)
             vm = replace(vm, node=there, nodes=() if there is None else (there,))
         vms.append(vm)
     for name, node in nodes.items():
@@ -142,6 +147,7 @@ def _loaded(node: Node, vm: VM, sign: int) -> Node:
 
 
 def _sum(size_bytes: int | None, vm: VM, sign: int) -> int | None:
-    if size_bytes is None or vm.memory_bytes is None:
+    occupied = occupied_bytes(vm)
+    if size_bytes is None or occupied is None:
         return None
-    return size_bytes + sign * vm.memory_bytes
+    return size_bytes + sign * occupied

@@ -285,6 +285,8 @@ class VM(msgspec.Struct, frozen=True):
     reset_at: float | None = None
     """When its guest was last seen to reboot in the same QEMU process; epoch seconds."""
     on_huge_pages: bool | None = None
+    resident_bytes: int | None = None
+    """The resident size of its QEMU. Set only if its memory is known to be allocated on demand."""
     constraints: tuple[Constraint, ...] = ()
     group_constraints: tuple[Constraint, ...] = ()
     """Constraints that a move or a ban of its whole group left, without those whose node has left

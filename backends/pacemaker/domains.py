@@ -1,20 +1,31 @@
-"""Reads domain names and the use of huge pages from the VMs' configuration files."""
+"""Reads domain names and the backing of their memory from the VMs' configuration files."""
 
 from __future__ import annotations
 
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, auto
 from html import unescape
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from backends.pacemaker.cib.parser import VMResource
 
-SCRIPT = "LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages' -- \"$@\"; true"
+_WHOLE = "<locked|<allocation [^>]*immediate|<(access|cell) [^>]*shared|<source type=.(memfd|file)"
+SCRIPT = f"LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages|{_WHOLE}' -- \"$@\"; true"
 """One process reads all files. For each match it prints the path, a colon and the match."""
 _HUGE_PAGES = "<hugepages"
 _NAME = re.compile(r"<name>\s*(\S.*?)\s*</name>")
+
+
+class Backing(Enum):
+    """How a node provides the memory of a guest."""
+
+    ON_DEMAND = auto()
+    WHOLE = auto()
+    """Locked or preallocated; or shared, where even reading an empty page allocates it."""
+    HUGE_PAGES = auto()
 
 
 def is_usable_name(domain: str) -> bool:
@@ -34,16 +45,21 @@ def parse(answer: bytes) -> dict[str, str]:
     """The domain's name for each file that contains one. It is the file's first `<name>`."""
     first: dict[str, str] = {}
     for file, text in _matches(answer):
-        if text != _HUGE_PAGES:
+        if text.startswith("<name>"):
             first.setdefault(file, text)
     names = {file: _NAME.fullmatch(text) for file, text in first.items()}
     return {file: unescape(name[1]) for file, name in names.items() if name is not None}
 
 
-def on_huge_pages(answer: bytes) -> dict[str, bool]:
-    """Whether the domain uses huge pages, for each file that contains a name."""
-    huge = {file for file, text in _matches(answer) if text == _HUGE_PAGES}
-    return {file: file in huge for file in parse(answer)}
+def parse_backings(answer: bytes) -> dict[str, Backing]:
+    """Return the backing of the domain's memory, for each file that contains a name."""
+    found: dict[str, Backing] = {}
+    for file, text in _matches(answer):
+        if text == _HUGE_PAGES:
+            found[file] = Backing.HUGE_PAGES
+        elif not text.startswith("<name>"):
+            found.setdefault(file, Backing.WHOLE)
+    return {file: found.get(file, Backing.ON_DEMAND) for file in parse(answer)}
 
 
 def _matches(answer: bytes) -> Iterator[tuple[str, str]]:

@@ -84,7 +84,7 @@ def _all_but(names: Iterable[str], *ignored: str) -> Callable[[object], object]:
 
 _of_cluster = _all_but((f.name for f in fields(Cluster) if f.compare), "nodes", "vms", "migrations")
 _of_node = _all_but(Node.__struct_fields__, "cpu_percent", "memory_used_bytes")
-_of_vm = _all_but(VM.__struct_fields__, "cpu_percent")
+_of_vm = _all_but(VM.__struct_fields__, "cpu_percent", "resident_bytes")
 _of_migration = attrgetter("vm", "source", "target", "phase", "iteration")
 
 

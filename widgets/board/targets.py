@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, field
 
+from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
 from backends.model.cluster import VM, Cluster, Node, VMState
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict, VerdictKind
@@ -121,7 +122,8 @@ class DragSession(Struct, frozen=True):
     def _used_after(self, node: Node, home: bool) -> int | None:
         """`None` if the node's used memory or the size of a VM is not known. VMs that already run
         on the node are not added again."""
-        moving = [vm.memory_bytes for vm in self.dragged if home or vm.node != node.name]
+        size_of = occupied_bytes if home else needed_bytes
+        moving = [size_of(vm) for vm in self.dragged if home or vm.node != node.name]
         sizes = [size for size in moving if size is not None]
         if node.memory_used_bytes is None or not self.dragged or len(sizes) < len(moving):
             return None

@@ -186,7 +186,7 @@ class _Descent:
         for vm in self._vms:
             place, held = self.targets.get(vm.id, vm.nodes[0]), self._held[vm.id]
             if place != held and not vm.on_huge_pages:
-                self._capacity.release([vm], held)
+                self._capacity.vacate(vm, held)
                 self._held[vm.id] = place
 
     def _choose_step(self) -> tuple[VM, str] | None:

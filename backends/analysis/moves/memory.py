@@ -15,6 +15,7 @@ from types import MappingProxyType
 
 from msgspec import Struct
 
+from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model.cluster import VM, Cluster
 
@@ -62,10 +63,10 @@ class _Placement(Struct, frozen=True):
     """How it came about: the index of a VM, and its target."""
 
     def fits(self, vm: VM, node: str) -> bool:
-        return (vm.memory_bytes or 0) <= self.free.get(pool(vm, node), math.inf)
+        return (needed_bytes(vm) or 0) <= self.free.get(pool(vm, node), math.inf)
 
     def after(self, index: int, vm: VM, node: str) -> _Placement:
-        free, size = dict(self.free), vm.memory_bytes or 0
+        free, size = dict(self.free), occupied_bytes(vm) or 0
         for where, change in ((pool(vm, self.nodes[index]), size), (pool(vm, node), -size)):
             free[where] = free.get(where, math.inf) + change
         nodes = (*self.nodes[:index], node, *self.nodes[index + 1 :])
@@ -111,7 +112,7 @@ class _Search(Struct, frozen=True):
         left = dict(now.free)
         for _, vm in away:
             target = pool(vm, self.targets[vm.id])
-            left[target] = left.get(target, math.inf) - (vm.memory_bytes or 0)
+            left[target] = left.get(target, math.inf) - (needed_bytes(vm) or 0)
         return sorted(away, key=lambda e: min(0, left.get(pool(e[1], now.nodes[e[0]]), 0)))
 
     def _arrivals(self, now: _Placement) -> Iterator[_Placement]:
@@ -131,7 +132,7 @@ def _waves(vms: Sequence[VM], now: _Placement, moves: Sequence[tuple[int, str]])
     free, taken = now.free, Counter[Pool]()
     for index, node in moves:
         vm = vms[index]
-        target, size = pool(vm, node), vm.memory_bytes or 0
+        target, size = pool(vm, node), needed_bytes(vm) or 0
         if vm.id in wave or taken[target] + size > free.get(target, math.inf):
             yield wave
             wave, free, taken = {}, now.free, Counter()

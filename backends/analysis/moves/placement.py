@@ -12,16 +12,19 @@ from itertools import accumulate
 
 from msgspec import Struct
 
+from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes, occupied_bytes
 from backends.analysis.moves.memory import free_memory, pool
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.huge_pages import PageBudget
+from backends.model.replace import replace
 
 NO_PAGES = PageBudget()
 _HEADROOMS = (0.1, 0.05, 0.02, 0.01)
 """Shares of each node's memory to leave free. The first with which all VMs fit is used."""
 _EFFORT = 100_000
 """Enough for every placement of 8 VMs on 3 nodes, even if no branch is cut."""
-_EFFORT_WHILE_DRAWING = 1_000
+QUICK_EFFORT = 1_000
+"""For questions that are asked of every node, or while drawing."""
 _MOST_SEARCHED = 16
 """With more VMs than this, the search would only ever vary the smallest."""
 
@@ -37,7 +40,7 @@ class Demand(Struct, frozen=True):
 
     @property
     def memory_bytes(self) -> int:
-        return sum(vm.memory_bytes or 0 for vm in self.vms)
+        return sum(needed_bytes(vm) or 0 for vm in self.vms)
 
 
 class Placement(Struct, frozen=True):
@@ -77,14 +80,18 @@ class Capacity:
 
     def take(self, vms: Sequence[VM], node: str) -> None:
         for vm in vms:
-            self._free[pool(vm, node)] = self.left_bytes(vm, node) - (vm.memory_bytes or 0)
+            self._free[pool(vm, node)] = self.left_bytes(vm, node) - (needed_bytes(vm) or 0)
             if vm.id in self._pages.needs:
                 self._on_pages[vm.id] = node
 
     def release(self, vms: Sequence[VM], node: str) -> None:
         for vm in vms:
-            self._free[pool(vm, node)] += vm.memory_bytes or 0
+            self._free[pool(vm, node)] += needed_bytes(vm) or 0
             self._on_pages.pop(vm.id, None)
+
+    def vacate(self, vm: VM, node: str) -> None:
+        """Free the memory of a VM that has run on this node. Unlike `take`, that has no margin."""
+        self._free[pool(vm, node)] += occupied_bytes(vm) or 0
 
 
 def place(
@@ -94,7 +101,19 @@ def place(
 
     If all fit on their preferred nodes, they go there. Otherwise the nodes keep some headroom if
     they can, and few VMs are diverted. If not all fit, the cheapest to migrate are placed.
+    Nodes on which the guests could not grow to their maximum are used only if that is necessary.
     """
+    if any(needed_bytes(vm) != vm.memory_bytes for each in demands for vm in each.vms):
+        grown = [replace(each, vms=tuple(map(grow_to_maximum, each.vms))) for each in demands]
+        roomy = _place(cluster, grown, pages, min(effort, QUICK_EFFORT))
+        if not roomy.misfits:
+            return roomy
+    return _place(cluster, demands, pages, effort)
+
+
+def _place(
+    cluster: Cluster, demands: Sequence[Demand], pages: PageBudget, effort: int
+) -> Placement:
     demands = sorted(demands, key=lambda d: (-d.priority, len(d.nodes) > 1, -d.memory_bytes))
     chosen = _Search(cluster, demands, pages).run(effort)
     capacity = Capacity(cluster, pages)
@@ -119,14 +138,14 @@ def group_vms(ties: Iterable[Collection[str]]) -> list[list[str]]:
 
 
 def find_stranded(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
-    """Return the VMs of this node for which the others have no memory; `None` if not known."""
+    """Return the VMs of this node that the others have no memory to start; `None` if not known."""
     others = tuple(each.name for each in cluster.nodes if each is not node and each.can_host)
     vms, free = [vm for vm in cluster.vms if vm.node == node.name], free_memory(cluster)
     for vm in vms:
         if vm.memory_bytes is None or any(free[pool(vm, each)] == math.inf for each in others):
             return None
-    demands = [Demand((vm,), others) for vm in vms]
-    return tuple(place(cluster, demands, effort=_EFFORT_WHILE_DRAWING).misfits)
+    demands = [Demand((grow_to_maximum(vm),), others) for vm in vms]
+    return tuple(place(cluster, demands, effort=QUICK_EFFORT).misfits)
 
 
 _Choice = dict[int, str]

@@ -8,6 +8,7 @@ from backends.analysis.constraints import deliberate_bans, describe, removed_by_
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
@@ -131,7 +132,7 @@ def assess_move(
     # predicted again right before the removal, and the constraint stays.
     follows = [action for action in back if why_migration_fails(cluster, action) is None]
     returning = [action for action in follows if action.resource in vms and _leaves(action, node)]
-    shortages = tuple(_shortages(cluster, vms, node))
+    shortages = tuple(_shortages(cluster, vms, node, reboots))
     reasons = (
         *(_why_reboot(cluster, own[vm]) for vm in reboots),
         *(_returns(action) for action in returning),
@@ -228,13 +229,16 @@ def _in_words(cluster: Cluster, action: Action) -> str:
     return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
 
 
-def _shortages(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[str]:
+def _shortages(
+    cluster: Cluster, vms: tuple[str, ...], name: str, reboots: Sequence[str]
+) -> Iterator[str]:
     node = cluster.node(name)
     if node is None:
         return
     arriving = [vm for vm in map(cluster.vm, vms) if vm]
-    ordinary = sum(ordinary_memory_bytes(vm) or 0 for vm in arriving)
-    huge = sum(vm.memory_bytes or 0 for vm in arriving if vm.on_huge_pages)
+    needs = {vm.id: needed_bytes(vm, is_live=vm.id not in reboots) or 0 for vm in arriving}
+    ordinary = sum(needs[vm.id] for vm in arriving if not vm.on_huge_pages)
+    huge = sum(needs[vm.id] for vm in arriving if vm.on_huge_pages)
     for needed, free, what in (
         (ordinary, free_memory_bytes(node), ""),
         (huge, node.free_huge_pages_bytes, " of huge pages"),
@@ -245,7 +249,7 @@ def _shortages(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[st
 
 def ordinary_memory_bytes(vm: VM) -> int | None:
     """The memory that the VM takes on ordinary pages: 0 if it uses huge pages."""
-    return 0 if vm.on_huge_pages else vm.memory_bytes
+    return 0 if vm.on_huge_pages else occupied_bytes(vm)
 
 
 def free_memory_bytes(node: Node) -> int | None:

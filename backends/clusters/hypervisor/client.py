@@ -59,7 +59,7 @@ class LibvirtClient:
         before, at = self._last, time.monotonic()
         whole = before is None or at - self._sized_at > SIZES_EVERY_S
         domains = await self._domains(whole)
-        if before is not None and not whole and domains.keys() - before.domains.keys():
+        if before is not None and not whole and _has_newcomer(before, domains):
             whole, domains = True, await self._domains(True)
         if whole:
             self._sized_at = at
@@ -119,6 +119,14 @@ class LibvirtClient:
         for name in found.keys() & resets.keys():
             found[name] = replace(found[name], reset_at=resets[name])
         return found
+
+
+def _has_newcomer(before: Sample, domains: dict[str, Domain]) -> bool:
+    """Return whether a domain has appeared or begun to run, so that its sizes are not known."""
+    return any(
+        name not in before.domains or domain.has_run != before.domains[name].has_run
+        for name, domain in domains.items()
+    )
 
 
 def _touch_domains(connection: libvirt.virConnect) -> None:

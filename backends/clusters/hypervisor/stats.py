@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from math import ceil
 
 from msgspec import Struct
 
@@ -20,6 +21,8 @@ SHORTEST_NS = 100_000_000
 """A percentage over less time is noise."""
 _HAS_RUN_NS = 500_000_000
 """Far more CPU time than it takes to set up a vCPU."""
+_RESIDENT_STEP_BYTES = 64 << 20
+"""Resident sizes are rounded up to this, so that a guest at rest causes no redraws."""
 NOTICED_PERCENT = 5.0
 """A load that has changed by no more than this counts as steady."""
 
@@ -76,6 +79,7 @@ class Domain:
     pause_reason: PauseReason | None = None
     has_run: bool = field(default=False, compare=False)
     """Whether its guest is known to have run in this QEMU process."""
+    resident_bytes: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +139,19 @@ def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Doma
         cpu_time_ns=_integer(stats.get("cpu.time")),
         pause_reason=_PAUSE_REASONS.get((state, reason)),
         has_run=state == 1 or vcpu_ns > _HAS_RUN_NS or bool(known and known.has_run),
+        resident_bytes=_read_resident_bytes(stats, known),
     )
+
+
+def _read_resident_bytes(stats: Mapping[str, object], known: Domain | None) -> int | None:
+    reason = _PAUSE_REASONS.get((stats.get("state.state"), stats.get("state.reason")))
+    is_filling = reason in (PauseReason.MIGRATION, PauseReason.STARTING_UP)
+    if is_filling and not (known and known.has_run):
+        return None  # The target of a migration has only a part of the guest so far.
+    kib = _integer(stats.get("balloon.rss"))
+    if not kib:
+        return known.resident_bytes if known else None
+    return ceil(kib * KiB / _RESIDENT_STEP_BYTES) * _RESIDENT_STEP_BYTES
 
 
 def memory(stats: Mapping[str, object]) -> tuple[int | None, int | None]:

@@ -79,11 +79,11 @@ class LiveBackend(Backend):
         self._configured: Sequence[VMResource] | None = None
         """The VMs whose files were last looked up."""
         self._names: dict[str, str] = {}
-        self._on_huge_pages: dict[str, bool] = {}
+        self._file_backings: dict[str, domains.Backing] = {}
         """By the path of the domain's XML file, as `_names` is."""
         self._naming: asyncio.Task[None] | None = None
         self._domains: dict[str, str] = {}
-        self._huge_pages: dict[str, bool] = {}
+        self._backings: dict[str, domains.Backing] = {}
         """By the id of the VM, as `_domains` is."""
         self._silence: StaleSource | None = None
         self._pacemaker: Cluster | None = None
@@ -363,7 +363,7 @@ class LiveBackend(Backend):
             self._configured = None  # so that the next state causes another attempt
             return
         self._names.update(domains.parse(answer))
-        self._on_huge_pages.update(domains.on_huge_pages(answer))
+        self._file_backings.update(domains.parse_backings(answer))
         self._assign_files_to_vms()
         self._publish()
 
@@ -392,9 +392,9 @@ class LiveBackend(Backend):
 
     def _assign_files_to_vms(self) -> None:
         """Look up what is known of each VM's file here, and not at each of the many merges."""
-        vms, files = self._pacemaker_watcher.reading.cib.vms, self._on_huge_pages
+        vms, files = self._pacemaker_watcher.reading.cib.vms, self._file_backings
         self._domains = domains.by_vm(vms, self._names)
-        self._huge_pages = {vm.id: files[vm.config] for vm in vms if vm.config in files}
+        self._backings = {vm.id: files[vm.config] for vm in vms if vm.config in files}
 
     def _take_sample(self) -> None:
         """Merge a node's new statistics now, or after the pause that follows a merge, together with
@@ -424,7 +424,7 @@ class LiveBackend(Backend):
             self._silence,
             before,
             self._merge_cache,
-            self._huge_pages,
+            self._backings,
         )
         cluster = self._signs.add_to(self._sightings.add_to(cluster, views, before))
         queried_node = self._pacemaker_watcher.reading.host

@@ -28,9 +28,10 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.replace import replace
+from backends.pacemaker.domains import Backing
 
 _UNKNOWN = NodeSample(LibvirtStatus())
-_NONE: Mapping[str, bool] = {}
+_NONE: Mapping[str, Backing] = {}
 
 NOT_RUNNING_RC = 7
 """`OCF_NOT_RUNNING`"""
@@ -62,7 +63,7 @@ class MergedVM(Struct, frozen=True):
 @dataclass(slots=True)
 class MergeCache:
     """The last merge. `vms`: by the VM's id. They are valid only while `scope` is the same: the
-    live nodes, the sampled nodes, and who uses huge pages."""
+    live nodes, the sampled nodes, and the backings."""
 
     scope: tuple[object, ...] = ()
     vms: dict[str, MergedVM] = field(default_factory=dict)
@@ -76,14 +77,14 @@ def merge(
     silence: StaleSource | None,
     before: Cluster | None = None,
     cache: MergeCache | None = None,
-    on_huge_pages: Mapping[str, bool] = _NONE,
+    backings: Mapping[str, Backing] = _NONE,
 ) -> Cluster:
     """Merge both into one cluster state.
 
     `domains`: the domain name of each VM, where known. `progress`: of each VM that migrates.
     `silence`: since when and why no node answers for Pacemaker. `before`: the previous state; a
     guest keeps its size from it when its libvirt stops answering. `cache`: the last merge, which
-    is updated in place. `on_huge_pages`: whether a VM uses huge pages, where known.
+    is updated in place. `backings`: of each VM's memory, where known.
 
     Nodes and VMs that equal those of `before` are the same objects, so that nobody needs to compare
     them again.
@@ -100,7 +101,7 @@ def merge(
         n.name for n in pacemaker.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
     )
     before, cache = before or Cluster(), cache or MergeCache()
-    if cache.scope != (scope := (alive, tuple(samples), on_huge_pages)):
+    if cache.scope != (scope := (alive, tuple(samples), backings)):
         cache.scope, cache.vms = scope, {}
     reported = _index_domains(samples)
     earlier, cache.vms = cache.vms, {}
@@ -108,8 +109,8 @@ def merge(
         name = domains.get(vm.id) or vm.domain
         seen, last = reported.get(name or vm.id, ()), earlier.get(vm.id)
         if last is None or last.vm is not vm or last.name != name or last.reported != seen:
-            huge = on_huge_pages.get(vm.id)
-            last = _merge_vm(vm, name, huge, seen, alive, samples, before.vm(vm.id))
+            backing = backings.get(vm.id)
+            last = _merge_vm(vm, name, backing, seen, alive, samples, before.vm(vm.id))
         cache.vms[vm.id] = last
     stale = tuple(
         StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
@@ -166,7 +167,7 @@ def _index_domains(samples: Mapping[str, Sample]) -> dict[str, DomainsByNode]:
 def _merge_vm(
     vm: VM,
     name: str | None,
-    on_huge_pages: bool | None,
+    backing: Backing | None,
     reported: DomainsByNode,
     alive: Sequence[str],
     sampled: Collection[str],
@@ -174,8 +175,11 @@ def _merge_vm(
 ) -> MergedVM:
     seen = dict(reported)
     corrected = _correct_stopped(vm, alive, sampled, seen, name)
+    domain = seen.get(corrected.node or "")
     merged = replace(
-        _with_libvirt(corrected, sampled, seen, name, previous), on_huge_pages=on_huge_pages
+        _with_libvirt(corrected, sampled, seen, name, previous),
+        on_huge_pages=None if backing is None else backing is Backing.HUGE_PAGES,
+        resident_bytes=domain.resident_bytes if domain and backing is Backing.ON_DEMAND else None,
     )
     return MergedVM(
         vm, name, reported, previous if previous is not None and previous == merged else merged

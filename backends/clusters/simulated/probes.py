@@ -239,7 +239,7 @@ def _allowed_pause(state: State, host: Host, probe: Probe) -> str:
 def _guest_sample(state: State, host: Host, probe: Probe) -> str:
     lines = []
     for guest in state.on(host.name):
-        lines += [f"Domain: '{guest.domain}'", f"  balloon.rss={guest.memory_bytes >> 10}"]
+        lines += [f"Domain: '{guest.domain}'", f"  balloon.rss={guest.resident_bytes >> 10}"]
         if "domdirtyrate-calc" in probe.script:
             dirty = (
                 0 if guest.paused else min(guest.dirty_rate_bytes_per_s, guest.working_set_bytes)
@@ -332,7 +332,7 @@ def _link_speeds(state: State, host: Host, _probe: Probe) -> str:
 
 
 def _memory(state: State, host: Host, _probe: Probe) -> str:
-    used = sum(guest.memory_bytes for guest in state.on(host.name))
+    used = sum(guest.resident_bytes for guest in state.on(host.name))
     total, free = host.memory_bytes >> 10, (host.memory_bytes - used) >> 10
     return f"MemTotal:       {total} kB\nMemFree:        {free} kB\nMemAvailable:   {free} kB\n"
 

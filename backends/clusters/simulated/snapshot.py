@@ -131,12 +131,12 @@ class SnapshotBuilder:
         memory, work = dict.fromkeys(state.hosts, 0), dict.fromkeys(state.hosts, 0)
         for guest in state.guests.values():
             if guest.host is not None:
-                memory[guest.host] += guest.memory_bytes
+                memory[guest.host] += guest.resident_bytes
                 work[guest.host] += guest.cpu_percent * guest.vcpus
         for vm in state.busy:
             activity = state.guests[vm].activity
             if activity is not None and activity.stage is Stage.MIGRATE_TO and activity.target:
-                memory[activity.target] += state.guests[vm].memory_bytes
+                memory[activity.target] += state.guests[vm].resident_bytes
         for host in state.hosts.values():
             node = node_of(state, host, memory[host.name], work[host.name])
             if self._nodes.get(host.name) != node:
@@ -267,6 +267,7 @@ def vm_of(state: State, guest: Guest) -> VM:
         group=guest.group,
         vcpus=guest.vcpus if host is not None else None,
         memory_bytes=guest.memory_bytes if host is not None else None,
+        resident_bytes=guest.resident_bytes if seen and guest.untouched_bytes else None,
         cpu_percent=float(guest.cpu_percent) if seen else None,
         constraints=tuple(_constraint(state, c) for c in state.constraints if c.vm == guest.id),
         migrate_to_timeout_s=guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S,

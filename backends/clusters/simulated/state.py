@@ -236,11 +236,17 @@ class Guest(Struct):
     orphaned_copy: Activity | None = None
     """libvirt's migration job, after its migrate_to has timed out. It hangs if it has lost its
     target."""
+    untouched_bytes: int = 0
+    """The part of its memory that the guest has never used, or has given to its balloon."""
     boots: int = 1
     cpu_percent: int = 0
     activity: Activity | None = None
     history: dict[tuple[str, str], Operation] = field(default_factory=dict)
     """By node and by slot, of which Pacemaker keeps one entry: `last`, `monitor`, `migrate_to` …"""
+
+    @property
+    def resident_bytes(self) -> int:
+        return self.memory_bytes - self.untouched_bytes
 
     @property
     def runs_on(self) -> tuple[str, ...]:

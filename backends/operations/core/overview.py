@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 
 from backends.analysis.moves.estimate import busy_text
+from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.analysis.stops import why_migration_fails
 from backends.doctor.advice import failures, in_words
@@ -27,6 +28,9 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     busy = _find_busy(proposal)
     rows = _list_rows(cluster, proposal, busy)
     proposal = replace(proposal, fixable=tuple(row.vm for row in rows if row.is_fixable))
+    proposal = replace(
+        proposal, warnings=(*proposal.warnings, *_warn_of_growth(cluster, proposal, rows))
+    )
     is_wanted = proposal.editable or proposal.rows or proposal.node_rows
     if not is_wanted and (len(rows) < 2 or proposal.verdicts):
         return proposal
@@ -179,8 +183,8 @@ def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
     for row in rows:
         vm = cluster.vm(row.vm)
         if vm is not None and (row.changes_node or row.fate in (Fate.STOPS, Fate.STARTS)):
-            size, huge = vm.memory_bytes, bool(vm.on_huge_pages)
-            changes[row.target, huge].append(size)
+            size, huge = occupied_bytes(vm), bool(vm.on_huge_pages)
+            changes[row.target, huge].append(_size_on_arrival(vm, row))
             if row.fate is not Fate.STARTS:
                 changes[row.source, huge].append(size and -size)
     for node in cluster.nodes:
@@ -193,12 +197,50 @@ def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
                 yield known if None not in sizes or known.shortage else replace(known, added=None)
 
 
+def _size_on_arrival(vm: VM, row: Row) -> int | None:
+    boots = row.fate is Fate.STARTS or row.fate.stops_guest
+    return needed_bytes(vm, is_live=not boots)
+
+
+def _list_moves(actions: Sequence[Action]) -> list[Row]:
+    rows = []
+    for action in actions:
+        fate = Fate.LIVE if action.kind is ActionKind.MIGRATE else Fate.RESTARTS
+        rows.append(Row(action.resource, fate, action.source, action.target))
+    return rows
+
+
+def _warn_of_growth(cluster: Cluster, proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a warning if guests fit on their targets only while they use less than they may."""
+    turns = [_list_moves(actions) for _, actions in proposal.turns] or [list(rows)]
+    tight: list[Row] = []
+    for moves in turns:
+        for memory in _sum_memory(cluster, moves):
+            if memory.huge_pages or memory.shortage or memory.free_after is None:
+                continue
+            arriving = [row for row in moves if row.changes_node and row.target == memory.node]
+            growing = [row for row in arriving if _measure_growth(cluster, row)]
+            if sum(_measure_growth(cluster, row) for row in growing) > memory.free_after:
+                tight += growing
+    if tight:
+        nodes = some_of(sorted({row.target for row in tight if row.target}))
+        vms = some_of(sorted({row.vm for row in tight}))
+        yield f"{nodes} would not have enough memory if {vms} grew to the configured maximum"
+
+
+def _measure_growth(cluster: Cluster, row: Row) -> int:
+    """Return the bytes by which a guest could outgrow what the plan counts for it."""
+    vm = cluster.vm(row.vm)
+    if vm is None or vm.memory_bytes is None:
+        return 0
+    return vm.memory_bytes - (_size_on_arrival(vm, row) or 0)
+
+
 def _find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
     """Yield the memory of each node that takes guests in, during the turn that fills it most."""
     pools = defaultdict[tuple[str, bool], list[Memory]](list)
     for node, actions in proposal.turns:
-        moves = [Row(a.resource, Fate.LIVE, a.source, a.target) for a in actions]
-        for each in _sum_memory(cluster, moves):
+        for each in _sum_memory(cluster, _list_moves(actions)):
             if each.node != node and (each.added is None or each.added > 0):
                 pools[each.node, each.huge_pages].append(replace(each, while_empty=node))
     for key in product((node.name for node in cluster.nodes), (False, True)):
@@ -213,7 +255,7 @@ def _mark_misfits(
     marked = {row.vm: row for row in rows}
     for pool in (each for each in memory if each.shortage):
         sizes = {
-            row.vm: vm.memory_bytes or 0
+            row.vm: _size_on_arrival(vm, row) or 0
             for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
             if row.target == pool.node and pool.while_empty in (None, row.source)
             if row.fate in (*_MIGRATING, Fate.NO_ROOM)

@@ -12,6 +12,7 @@ from backends.analysis.constraints import clear_command
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
+from backends.analysis.moves.footprint import needed_bytes
 from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
 from backends.analysis.moves.verdict import free_memory_bytes
@@ -70,6 +71,8 @@ class EvacuatedVM(Struct, frozen=True):
     loses_data: bool = False
     """Whether a standby would send it to a node that has older data."""
     on_huge_pages: bool = False
+    live_bytes: int | None = None
+    """The memory that it needs on its target if it migrates live."""
     overfills: bool = False
     """Whether no target has memory left for it, VM by VM."""
     is_left_out: bool = False
@@ -179,7 +182,9 @@ class EvacuationPlan(Struct, frozen=True):
         for leaving in self.vms:
             target = leaving.goes_to(way)
             if target is not None:
-                needed[target, leaving.on_huge_pages] += leaving.memory_bytes or 0
+                is_live = leaving.fate(way) is Outcome.LIVE
+                size = leaving.live_bytes if is_live else leaving.memory_bytes
+                needed[target, leaving.on_huge_pages] += size or 0
         free = {False: dict(self.free_bytes), True: dict(self.free_huge_pages_bytes)}
         return tuple(
             Load(node, size, free[huge].get(node), huge)
@@ -374,6 +379,7 @@ def _leaving(
         why=None if fate is Outcome.LIVE else why,
         shutdown_limit_s=vm.shutdown_limit_s,
         memory_bytes=vm.memory_bytes,
+        live_bytes=needed_bytes(vm),
         on_huge_pages=bool(vm.on_huge_pages),
         clear=clear_command(vm, target) if target is not None else None,
         alone=needs_own_batch(vm),

@@ -12,6 +12,7 @@ from itertools import takewhile
 from backends.aio.latest import Latest
 from backends.aio.race import cancel
 from backends.analysis.moves.batches import at_once, needs_own_batch
+from backends.analysis.moves.footprint import needed_bytes
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.analysis.moves.verdict import free_memory_bytes
@@ -426,8 +427,10 @@ class MoveQueue:
 
 
 def _has_room(item: QueueItem, cluster: Cluster) -> bool:
-    node = cluster.node(item.move.node)
-    return node is None or (free_memory_bytes(node) or 0) >= (item.memory_bytes or 0)
+    node, vm = cluster.node(item.move.node), cluster.vm(item.vm)
+    if node is None or vm is None:
+        return True  # There is nothing to wait for: the move will be refused.
+    return (free_memory_bytes(node) or 0) >= (needed_bytes(vm) or 0)
 
 
 def _item(vm: VM, move: Move, now: float) -> QueueItem:

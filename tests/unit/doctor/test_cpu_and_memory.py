@@ -254,6 +254,19 @@ class TestMemory:
         context = make(outputs, nodes=["alpha", "bravo", "charlie"], vms=pairs)
         assert found(memory.judge, context, "loss of the node") == [(State.OK, "alpha", None)]
 
+    def test_vms_fit_although_the_largest_must_not_take_the_roomiest_node(self) -> None:
+        sizes = {"db": 24, "web1": 16, "web2": 16}
+        pairs = [(vm(name, memory_bytes=gib * GiB), resource(name)) for name, gib in sizes.items()]
+        outputs = {"bravo": {"memory": meminfo(36)}, "charlie": {"memory": meminfo(28)}}
+        context = make(outputs, nodes=["alpha", "bravo", "charlie"], vms=pairs)
+        assert found(memory.judge, context, "loss of the node") == [(State.OK, "alpha", None)]
+
+    def test_ballooned_guest_can_migrate_to_a_node_where_it_could_not_start(self) -> None:
+        pairs = [(replace(vm("db", memory_bytes=8 * GiB), resident_bytes=GiB), resource("db"))]
+        context = make({"*": {"memory": meminfo(4)}}, vms=pairs)
+        assert only(memory.judge, context, "room").state is State.OK
+        assert only(memory.judge, context, "loss of the node").state is State.WARNING
+
     def test_the_loss_of_a_node_without(self) -> None:
         pairs = [(vm(f"vm{n}", memory_bytes=3 * GiB), resource(f"vm{n}")) for n in range(2)]
         context = make({"*": {"memory": meminfo(4)}}, vms=pairs)

@@ -63,9 +63,9 @@ def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> Non
     nameless = str(write(tmp_path / "nameless.xml", "<hugepages/>"))
     files = [huge, str(tmp_path / "missing.xml"), nameless, plain]
     done = subprocess.run(domains.command(files), capture_output=True, check=True)
-    assert domains.on_huge_pages(done.stdout) == {
-        huge: True,
-        plain: False,
+    assert domains.parse_backings(done.stdout) == {
+        huge: domains.Backing.HUGE_PAGES,
+        plain: domains.Backing.ON_DEMAND,
     }
     assert domains.parse(done.stdout) == {
         huge: "huge",
@@ -93,3 +93,19 @@ def test_a_name_that_the_configuration_gives_outweighs_a_file() -> None:
     )
     names = domains.by_vm(found.vms, {"/a.xml": "guest-a"})
     assert names == {"a": "guest-a", "b": "srv-b"}
+
+
+@pytest.mark.parametrize(
+    "element",
+    [
+        "<locked/>",
+        "<allocation mode='immediate'/>",
+        '<access mode="shared"/>',
+        "<source type='memfd'/>",
+    ],
+)
+def test_locked_preallocated_and_shared_memory_is_needed_as_a_whole(tmp_path, element):
+    xml = DOMAIN.format(f"<memoryBacking>{element}</memoryBacking><name>db</name>")
+    file = str(write(tmp_path / "db.xml", xml))
+    done = subprocess.run(domains.command([file]), capture_output=True, check=True)
+    assert domains.parse_backings(done.stdout) == {file: domains.Backing.WHOLE}

@@ -8,10 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes
+from backends.analysis.moves.placement import QUICK_EFFORT, Demand, place
 from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domain, domains, memory_bytes, unanswered
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Cluster
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.huge_pages import FreePages, PageBudget
 from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
@@ -105,7 +107,10 @@ def _judge_together(context: CheckContext, vms: Sequence[VM]) -> Iterator[Findin
     placed: dict[str, str] = {}
     for vm in vms:
         left = {n: free[n].available_bytes - taken[n] for n in context.targets(vm.id) if n in free}
-        size, target = _ordinary_bytes(context, vm), context.targets_asked.get(vm.id)
+        size, target = (
+            needed_bytes(_on_ordinary_pages(context, vm)),
+            context.targets_asked.get(vm.id),
+        )
         if vm.id in (budget := page_budget(context)).needs and left:
             yield from _judge_pages(budget, vm.id, list(left), placed)
             if target and not budget.describe_shortage(vm.id, target, placed):
@@ -127,12 +132,13 @@ def _free(context: CheckContext) -> Mapping[str, FreeMemory]:
     return {n: room for n, room in rooms.items() if room is not None and _may_host(context, n)}
 
 
-def _ordinary_bytes(context: CheckContext, vm: VM) -> int | None:
-    """Return how much of a VM's memory is not on huge pages."""
+def _on_ordinary_pages(context: CheckContext, vm: VM) -> VM:
+    """Return the VM without the memory that it has on huge pages, which `PageBudget` counts."""
     guest = domain(context, vm.id)
     if guest is None or not guest.huge_pages:
-        return memory_bytes(context, vm)
-    return max(0, (guest.memory_bytes or 0) - sum(each.memory_bytes for each in guest.huge_pages))
+        return replace(vm, memory_bytes=memory_bytes(context, vm), on_huge_pages=False)
+    size = max(0, (guest.memory_bytes or 0) - sum(each.memory_bytes for each in guest.huge_pages))
+    return replace(vm, memory_bytes=size, resident_bytes=None, on_huge_pages=False)
 
 
 def _judge_pages(
@@ -195,38 +201,42 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int]) -> Iterator[Find
     )
 
 
+def _find_misfits(context: CheckContext, vms: Sequence[VM]) -> list[str]:
+    """Return those of these VMs for which no other node has room, as an evacuation places them."""
+    free = _free(context)
+    nodes = tuple(
+        replace(node, memory_bytes=free[node.name].available_bytes, memory_used_bytes=0)
+        for node in context.cluster.nodes
+        if node.name in free
+    )
+    demands = []
+    for vm in vms:
+        targets = tuple(node for node in context.targets(vm.id) if node in free and node != vm.node)
+        demands.append(Demand((vm,), targets))
+    return list(place(Cluster(nodes=nodes), demands, page_budget(context), QUICK_EFFORT).misfits)
+
+
 def _judge_loss(context: CheckContext, lost: str) -> Iterator[Finding]:
-    """Place the VMs of a lost node: the largest first, each where most memory is free. VMs of
-    unknown size are not counted."""
-    left = {node: room.available_bytes for node, room in _free(context).items() if node != lost}
-    vms = {vm.id: vm for vm, _ in context.vms if vm.node == lost}
-    sizes = {name: memory_bytes(context, vm) for name, vm in vms.items()}
-    unplaced = sorted(((size, vm) for vm, size in sizes.items() if size is not None), reverse=True)
-    if not unplaced or not left:
+    """Judge whether the VMs of a lost node could start elsewhere. VMs of unknown size are not
+    counted."""
+    residents = [_on_ordinary_pages(context, vm) for vm, _ in context.vms if vm.node == lost]
+    vms = [vm for vm in residents if vm.memory_bytes is not None]
+    if not vms or not _free(context).keys() - {lost}:
         return
-    budget, placed, left_over = page_budget(context), dict[str, str](), list[str]()
-    for _, vm in unplaced:
-        size = _ordinary_bytes(context, vms[vm]) or 0
-        may_go = (node for node in context.targets(vm) if node in left and left[node] >= size)
-        if roomy := [node for node in may_go if not budget.describe_shortage(vm, node, placed)]:
-            placed[vm] = max(roomy, key=left.__getitem__)
-            left[placed[vm]] -= size
-        else:
-            left_over.append(vm)
-    if left_over:
+    if left_over := _find_misfits(context, [grow_to_maximum(vm) for vm in vms]):
         yield Finding(
             Topic.MEMORY,
             "loss of the node",
             State.WARNING,
             f"without {lost} there is no room for {', '.join(left_over)}",
-            "they stay down, or are started on a full node; nor can the node be evacuated",
+            "they stay down, or are started on a full node",
             lost,
             fixes=(Fix(("more memory, or fewer or smaller VMs",)),),
             concerns=tuple(left_over),
             impact=UNPROTECTED,
         )
     else:
-        count = f"{len(unplaced)} VM{'s' if len(unplaced) > 1 else ''}"
+        count = f"{len(vms)} VM{'s' if len(vms) > 1 else ''}"
         seen = f"the other nodes have room for its {count}; the audit says where they would start"
         yield Finding(Topic.MEMORY, "loss of the node", State.OK, seen, node=lost)
 

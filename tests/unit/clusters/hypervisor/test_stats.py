@@ -170,3 +170,13 @@ def test_only_a_paused_domain_has_a_pause_reason(state, reason, expected) -> Non
 def test_vcpu_time_shows_that_a_paused_guest_has_run(vcpu_ns, expected) -> None:
     first = stats.domain("web", {"state.state": 3, "vcpu.0.time": vcpu_ns}, None)
     assert stats.domain("web", {"state.state": 3}, first).has_run == expected
+
+
+def test_resident_size_is_rounded_up_and_kept_until_it_is_read_again():
+    known = stats.domain("db", {"state.state": 1, "balloon.rss": 55 << 10}, None)
+    assert stats.domain("db", {"state.state": 1}, known).resident_bytes == 64 << 20
+
+
+def test_resident_size_of_an_incoming_guest_is_not_known():
+    incoming = {"state.state": 3, "state.reason": 2, "balloon.rss": 55 << 10}
+    assert stats.domain("db", incoming, None).resident_bytes is None

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from backends.analysis.moves.convergence import explain_abort
+from backends.analysis.moves.footprint import needed_bytes
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
 from backends.clusters.live.merge import Progress, merge
 from backends.model.cluster import (
@@ -23,6 +24,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.replace import replace
+from backends.pacemaker.domains import Backing
 from support.core.clusters import NODES, GiB, make_cluster, vm
 from tui.cli.runner.progress import progress_words
 
@@ -317,3 +319,11 @@ def test_a_migration_says_copying_only_once_memory_is_sent(reason, job, words, a
     assert migration.phase is Phase.COPYING
     assert progress_words(migration).startswith(words)
     assert advice in explain_abort(migration, 500)[1]
+
+
+@pytest.mark.parametrize("backing", [*Backing, None])
+def test_only_memory_that_is_allocated_on_demand_counts_by_its_resident_size(backing):
+    views = {"alpha": view(replace(domain(), resident_bytes=GiB))}
+    backings = {"web1": backing} if backing else {}
+    cluster = merge(make_cluster(vm()), views, {"web1": "web1"}, {}, None, backings=backings)
+    assert needed_bytes(web1(cluster)) == (1.125 if backing is Backing.ON_DEMAND else 2) * GiB
