@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from backends.analysis.blame import AFTERMATH_S, Cause, Scope, find_cause, is_lost, may_kill_guests
 from backends.analysis.op_history import calls, failed_migration, places, was_started
 from backends.analysis.states import standing_text
 from backends.model.cluster import LOST, VM, Cluster, Failure, VMState
@@ -13,9 +14,21 @@ _UP = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
 
 
 class GuestLedger:
-    """Takes each state of the cluster, because a cleanup or a reboot deletes the evidence."""
+    """Takes each state of the cluster, because a cleanup or a reboot deletes the evidence.
 
-    def __init__(self, cluster: Cluster, risks: Collection[tuple[str, str]] = ()) -> None:
+    `subject`: the VM for whose end the operation answers, whatever the cause. `moved`: the VMs
+    that have just migrated.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        scope: Scope,
+        subject: str = "",
+        risks: Collection[tuple[str, str]] = (),
+        moved: Collection[str] = (),
+    ) -> None:
+        self._scope, self._subject = scope, subject
         self._risks = risks
         """The plan's warnings: if the migration of the first VM fails, the second may stop."""
         self._first = self._last = cluster
@@ -24,19 +37,74 @@ class GuestLedger:
         self.failures: dict[Failure, Cluster] = {}
         """Those that have appeared since, each with a state that has it."""
         self._restarted: set[str] = set()
-        self._causes: dict[str, str] = {}
+        self._causes: dict[str, Cause] = {}
+        self._migrated_at = dict.fromkeys(moved, cluster.taken_at)
+        self._past_notes: dict[str, str] = {}
+        for vm in self.guests.values():
+            if vm.is_disabled and vm.managed and not vm.maintenance:
+                self._causes[vm.id] = Cause("it had been disabled before", is_unrelated=True)
 
     def take(self, cluster: Cluster) -> None:
         previous, self._last = self._last, cluster
         self.failures |= {f: cluster for f in cluster.failures if f not in previous.failures}
-        for name, original in self.guests.items():
-            vm, before = cluster.vm(name), previous.vm(name)
-            if vm is None or before is None:
-                continue
-            if vm.history != before.history and was_started(calls(original), vm):
-                self._restarted.add(name)
-            if name not in self._causes and (cause := _cause(previous, cluster, before, vm)):
-                self._causes[name] = cause
+        self._migrated_at |= {each.vm: cluster.taken_at for each in cluster.migrations}
+        for name in self.guests:
+            if (before := previous.vm(name)) is not None:
+                self._follow(previous, before)
+
+    def _follow(self, previous: Cluster, before: VM) -> None:
+        name, cluster = before.id, self._last
+        vm = cluster.vm(name)
+        if vm is not None and vm.node and before.node not in (None, vm.node):
+            self._migrated_at[name] = cluster.taken_at  # It may fit between two states.
+        was_harmed = name in self._restarted or before.state is VMState.STOPPED
+        has_migrated = self._has_migrated(name)
+        cause = find_cause(self._scope, previous, cluster, before, has_migrated=has_migrated)
+        if cause is not None and not (was_harmed and cause.is_unrelated):
+            self._causes.setdefault(name, cause)  # What comes later does not excuse it.
+        if vm is None:
+            return
+        if vm.history != before.history and was_started(calls(self.guests[name]), vm):
+            self._restarted.add(name)
+        if not self._is_excused(name) or not _is_up(cluster, vm) or vm.is_disabled:
+            return
+        begins_migration = cluster.migration(name) and not previous.migration(name)
+        if name in self._restarted or before.is_disabled or begins_migration:
+            self._start_afresh(vm)
+
+    def _start_afresh(self, vm: VM) -> None:
+        """Close an unrelated event, so that it does not excuse the next harm to this guest."""
+        if note := self.notes().get(vm.id):
+            self._past_notes[vm.id] = note
+        self.guests[vm.id] = vm
+        self._restarted.discard(vm.id)
+        del self._causes[vm.id]
+
+    def _has_migrated(self, name: str) -> bool:
+        at = self._migrated_at.get(name)
+        return at is not None and self._last.taken_at - at < AFTERMATH_S
+
+    def _is_excused(self, name: str) -> bool:
+        cause = self._causes.get(name)
+        return cause is not None and cause.is_unrelated and name != self._subject
+
+    def excuse_dependents(self, name: str, dependents: Collection[str]) -> None:
+        """Put the end of these guests down to the unrelated end of one that they need."""
+        for each in dependents:
+            if each in self.guests and not self._has_migrated(each):
+                self._causes.setdefault(each, Cause(f"it depends on {name}", is_unrelated=True))
+
+    def notes(self) -> dict[str, str]:
+        """Return a sentence for each guest whose end is unrelated to the operation."""
+        notes = dict(self._past_notes)
+        for name in filter(self._is_excused, self.guests):
+            if fate := self._fate(name):
+                notes[name] = (
+                    f"{name} {fate}, but not by this operation ({self._causes[name].text})"
+                )
+        for vm in filter(self._has_ended_itself, self._list_vanished()):
+            notes[vm.id] = f"the guest of {vm.id} has ended, and Pacemaker has not noticed yet"
+        return notes
 
     def surprises(self, consented: Collection[str]) -> dict[str, str]:
         """A sentence by VM. No consent covers a guest that runs twice."""
@@ -44,8 +112,10 @@ class GuestLedger:
         failed = {each.resource for each in self.failures if each.task.startswith("migrate_")}
         warned = {then: first for first, then in self._risks if first in failed}
         for name in self.guests:
-            if name not in consented and (fate := self._fate(name)):
-                cause = f" ({self._causes[name]})" if name in self._causes else ""
+            if name in consented or self._is_excused(name):
+                continue
+            if fate := self._fate(name):
+                cause = f" ({self._causes[name].text})" if name in self._causes else ""
                 sentences[name] = f"{name} {fate} without your consent{cause}"
                 if name in warned and not cause:
                     why = f"after the failed migration of {warned[name]}"
@@ -64,9 +134,18 @@ class GuestLedger:
         return f"{standing_text(vm)}{', and was not restarted' if has_run_on else ''}"
 
     def missing(self) -> set[str]:
-        """The guests that libvirt no longer finds, though Pacemaker has not noticed their end."""
+        """Return the guests that libvirt no longer finds, perhaps because of the operation."""
+        return {vm.id for vm in self._list_vanished() if not self._has_ended_itself(vm)}
+
+    def _list_vanished(self) -> list[VM]:
+        """List the guests whose end Pacemaker has not noticed yet."""
         unknown = (vm for vm in self._last.vms if vm.state is VMState.UNKNOWN)
-        return {vm.id for vm in unknown if vm.id in self.guests and not self._fate(vm.id)}
+        return [vm for vm in unknown if vm.id in self.guests and not self._fate(vm.id)]
+
+    def _has_ended_itself(self, vm: VM) -> bool:
+        if not vm.missing or vm.id == self._subject or self._has_migrated(vm.id):
+            return False
+        return not may_kill_guests(self._scope, self._last, vm.node or "")
 
     def _fate(self, name: str) -> str | None:
         vm = self._last.vm(name)
@@ -77,7 +156,7 @@ class GuestLedger:
         node = self._last.node(vm.node or "")
         if vm.maintenance and node is not None and not node.unclean and node.state in LOST:
             return None  # Pacemaker has left the node, and the guest; a fencing would erase this
-        if vm.state is VMState.STOPPED or _is_lost(self._last, vm.node):
+        if vm.state is VMState.STOPPED or is_lost(self._last, vm.node):
             return "was stopped"
         if vm.state in (VMState.FAILED, VMState.BLOCKED) and failed_migration(vm) is None:
             return "has failed, and may have stopped"
@@ -86,28 +165,9 @@ class GuestLedger:
 
 def _is_up(cluster: Cluster, vm: VM) -> bool:
     runs = vm.state in _UP or (vm.state is VMState.BLOCKED and failed_migration(vm) is not None)
-    return runs and not _is_lost(cluster, vm.node)
-
-
-def _is_lost(cluster: Cluster, name: str | None) -> bool:
-    node = cluster.node(name or "")
-    return node is not None and node.state in LOST
+    return runs and not is_lost(cluster, vm.node)
 
 
 def _copies(cluster: Cluster, name: str) -> tuple[str, ...]:
     vm = cluster.vm(name)
     return () if vm is None or cluster.migration(name) else vm.found_on or places(vm)
-
-
-def _cause(previous: Cluster, cluster: Cluster, before: VM, vm: VM) -> str | None:
-    """What these two states prove of why a guest ends."""
-    if _is_lost(cluster, before.node):
-        return f"its node {before.node} was lost or fenced"
-    if vm.own_target_role != before.own_target_role:
-        return "not by this operation: somebody else has changed its target-role"
-    for failure in cluster.failures:
-        if failure.resource == vm.id and failure not in previous.failures:
-            if failure.task == "monitor":
-                return f"not ordered by Pacemaker: its monitor found it failed on {failure.node}"
-            return f"its {failure.task} failed on {failure.node}"
-    return None

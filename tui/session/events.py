@@ -208,7 +208,7 @@ class SessionEvents:
         if report.stage is Stage.ABORTING:
             self._aborted.add(report.vm)
         is_for_node = report.is_command and report.stage is Stage.MOVING and not report.vm
-        if report.stage not in _VISIBLE_IN_STATE or is_for_node:
+        if report.stage not in _VISIBLE_IN_STATE or is_for_node or report.is_note:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity

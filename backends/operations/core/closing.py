@@ -9,15 +9,17 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import chain
 
 from backends.aio.limits import stretch
+from backends.analysis.blame import find_scope
 from backends.analysis.surprises import GuestLedger
 from backends.backend import ticking
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.text import some_of
+from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.copies import find_copies
 from backends.operations.core.outcome import Setback, conclude, note_setbacks
 from backends.operations.core.run import Run
-from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy
+from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy, note
 
 IDLE_S = 30.0
 """What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
@@ -29,15 +31,22 @@ class ClosingCheck:
     `consented`: the guests that may stop. `actions`: what the plan expects the scheduler to do.
     `subject`: what the operation is about. Harm to another guest replaces the report of success,
     so the error also says how this VM has fared.
+
+    What the operation cannot have caused is only a note. `is_interim`: the operation's own check
+    surrounds this one, and reports the notes. `moved`: the VMs that it has migrated so far.
     """
 
     def __init__(
         self,
         run: Run,
         consented: Collection[str],
-        actions: Iterable[Action] = (),
+        actions: Collection[Action] = (),
         subject: str = "",
+        *,
+        is_interim: bool = False,
+        moved: Collection[str] = (),
     ) -> None:
+        self._report, self._is_interim = run.report, is_interim
         self._backend = backend = run.backend
         self._journal, self._supervisor = run.journal, run.supervisor
         self._consented, self._subject = consented, subject
@@ -45,7 +54,8 @@ class ClosingCheck:
         self._began = time.time()
         self._earlier = {migration.vm for migration in backend.cluster.migrations}
         risks = [pair for each in run.safeguards.companions for pair in each.losses]
-        self._ledger = GuestLedger(backend.cluster, risks)
+        scope = find_scope(backend.cluster, actions, subject)
+        self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
         self._is_settled = False
 
     @asynccontextmanager
@@ -62,12 +72,13 @@ class ClosingCheck:
                 if has_acted and not self._backend.cluster.stale_pacemaker():
                     with suppress(VmferryError):
                         await self.settle()
-                if not (texts := [*self._surprises().values()]) and not has_acted:
+                if not (texts := [*(await self._judge_guests()).values()]) and not has_acted:
                     raise
                 texts += await self._explain_failures()
                 setbacks += (Setback(WorkflowFailed(t), {}) for t in texts if t not in error.what)
                 raise conclude(setbacks, self._backend.cluster) from error
-        if surprises := self._surprises() | await find_copies(self._backend, self._expected):
+        surprises = await self._judge_guests() | await find_copies(self._backend, self._expected)
+        if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
             texts = [*surprises.values(), *await self._explain_failures()]
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
@@ -86,6 +97,8 @@ class ClosingCheck:
                 try:
                     if not (pending := await self._pending()):
                         return
+                    if pending <= self._ledger.notes().keys() and not is_busy(cluster):
+                        return  # Their recovery may wait for ever, as for a fencing.
                     doubt = f"the state of {some_of(sorted(pending))} has not settled"
                     if is_busy(cluster) and cluster.stale_pacemaker() is None:
                         active_at = time.monotonic()
@@ -101,7 +114,10 @@ class ClosingCheck:
         """The errors behind the actions that have failed meanwhile, from the logs."""
         from backends.logs.failures import explain_failures
 
-        failures = self._ledger.failures.items()
+        unrelated = self._ledger.notes()
+        failures = [
+            (f, at) for f, at in self._ledger.failures.items() if f.resource not in unrelated
+        ]
         errors = await asyncio.gather(
             *(explain_failures(self._backend, [failure], cluster) for failure, cluster in failures)
         )
@@ -139,11 +155,22 @@ class ClosingCheck:
         constraints = set(vm.constraints if vm else ())
         return name in self._earlier or not constraints <= {*self._ledger.guests[name].constraints}
 
-    def _surprises(self) -> dict[str, str]:
-        self._ledger.take(self._backend.cluster)
-        if not self._ledger.surprises(self._consented):
+    async def _judge_guests(self) -> dict[str, str]:
+        """Report what is unrelated, and return the harm that the operation may have caused."""
+        ledger = self._ledger
+        ledger.take(self._backend.cluster)
+        if not ledger.surprises(self._consented) and ledger.notes().keys() <= {*self._consented}:
             return {}
-        return self._ledger.surprises({*self._consented, *self._consented_elsewhere()})
+        consented = {*self._consented, *self._consented_elsewhere()}
+        unrelated = [vm for vm in ledger.notes() if vm not in consented]
+        if unrelated and ledger.surprises(consented):
+            with suppress(VmferryError):  # Without an answer, nothing more is excused.
+                for vm, dependents in (await find_dependents(self._backend, unrelated)).items():
+                    ledger.excuse_dependents(vm, dependents)
+        for vm, text in ledger.notes().items():
+            if vm not in consented and not self._is_interim:
+                self._report(note(vm, text))
+        return ledger.surprises(consented)
 
     def _consented_elsewhere(self) -> Iterator[str]:
         """The stops that this operator has confirmed for other operations at the same time."""

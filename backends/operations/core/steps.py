@@ -15,7 +15,7 @@ from backends.model.cluster import VM, Cluster, Migration, Node, Phase, VMState
 from backends.model.errors import Unknown, VmferryError, WorkflowFailed
 from backends.model.migration import MigrationResult
 from backends.model.plan import Command
-from backends.model.text import span_text
+from backends.model.text import span_text, with_label
 
 WAITING = "waiting until nothing else is being migrated"
 
@@ -57,6 +57,13 @@ class Progress(Struct, frozen=True):
     """What the migration of the VM took, once it has arrived."""
     node: str | None = None
     """Where a result says that the VM is."""
+    is_note: bool = False
+    """Whether it tells of something beside the plan, and has to stay in sight."""
+
+
+def note(vm: str, text: str) -> Progress:
+    """Return the report of something that the operator should know, but that ends nothing."""
+    return Progress(vm, Stage.PROVING, with_label("note", text), is_note=True)
 
 
 def sending(vm: str, stage: Stage, command: Command) -> Progress:

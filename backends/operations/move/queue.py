@@ -273,7 +273,8 @@ class MoveQueue:
             return nullcontext()
         consented = [vm for item in self._state.items for vm in item.move.reboots]
         actions = [action for plan in plans for action in plan.verdict.actions]
-        return ClosingCheck(run, consented, actions).watching()
+        moved = [item.vm for item in self._state.having(ItemState.DONE)]
+        return ClosingCheck(run, consented, actions, is_interim=True, moved=moved).watching()
 
     def _waits(self, vm: str) -> bool:
         """Whether the VM has not been removed from the queue meanwhile."""

@@ -206,10 +206,6 @@ def restart_cache(backend: SimulatedBackend) -> None:
     set_on(backend, "cache", "migration_transport", "tls")
 
 
-def stop_cache(backend: SimulatedBackend) -> None:
-    set_on(backend, "cache", "target-role", "Stopped", "--meta")
-
-
 def copy_cache(backend: SimulatedBackend) -> None:
     guest = backend.world.guest("cache")
     guest.found_on = ("alpha", "bravo")
@@ -220,7 +216,6 @@ def copy_cache(backend: SimulatedBackend) -> None:
     ("harm", "message"),
     [
         (restart_cache, "cache was restarted without your consent"),
-        (stop_cache, "cache was stopped without your consent (not by this operation"),
         (copy_cache, "cache RUNS TWICE"),
     ],
 )

@@ -68,7 +68,8 @@ class ProgressPrinter:
         self.end_line()
 
     def _report(self, progress: Progress) -> None:
-        self.last = progress
+        if not progress.is_note:
+            self.last = progress
         self._write(progress)
 
     def print_json(self, event: str, fields: Mapping[str, object]) -> None:
@@ -110,7 +111,7 @@ class ProgressPrinter:
             },
         )
         if self._rewrites:
-            lasts = report.is_command or report.stage.value in _LASTING
+            lasts = report.is_command or report.is_note or report.stage.value in _LASTING
             for name in ("", report.vm) if lasts else ():
                 self._rows.pop(name, None)
             if not lasts:

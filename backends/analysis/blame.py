@@ -1,0 +1,113 @@
+"""Decide whether an operation may have caused the end of a guest. Pure.
+
+An end is unrelated only if the cluster shows another cause. Without one, the operation answers for
+it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from backends.model.cluster import LOST, VM, Cluster, Failure
+from backends.model.plan import Action
+
+AFTERMATH_S = 300.0
+"""A guest that ends this soon after its migration may have been damaged by it."""
+_FULL = 0.95
+"""With this share of its memory in use, a node's kernel may kill a guest."""
+_NOT_RUNNING = 7
+
+
+class Cause(Struct, frozen=True):
+    text: str
+    is_unrelated: bool = False
+
+
+class Scope(Struct, frozen=True):
+    """What an operation touches."""
+
+    resources: frozenset[str]
+    nodes: frozenset[str]
+    disrupted_nodes: frozenset[str]
+    """Where it acts on more than VMs, such as on the storage below them."""
+
+
+def find_scope(cluster: Cluster, actions: Iterable[Action], subject: str) -> Scope:
+    """Return the scope of an operation. `subject`: the VM or node that it is about, if any."""
+    resources = {subject}
+    nodes: set[str] = set()
+    disrupted: set[str] = set()
+    if (vm := cluster.vm(subject)) is not None:
+        nodes.update(vm.nodes)
+    elif cluster.node(subject) is not None:
+        nodes.add(subject)
+        resources.update(each.id for each in cluster.vms if each.node == subject)
+    harmless = {each.id for each in cluster.resources if each.is_fence_device}
+    harmless.update(each.id for each in cluster.vms)
+    for action in actions:
+        ends = {node for node in (action.source, action.target) if node}
+        resources.add(action.primitive)
+        nodes |= ends
+        if action.primitive not in harmless:
+            disrupted |= ends
+    if not nodes:  # Nothing says where it acts, so that may be anywhere.
+        nodes = disrupted = {node.name for node in cluster.nodes}
+    return Scope(frozenset(resources), frozenset(nodes), frozenset(disrupted))
+
+
+def find_cause(
+    scope: Scope, previous: Cluster, cluster: Cluster, before: VM, *, has_migrated: bool
+) -> Cause | None:
+    """Return what two successive states prove of why a guest ends. `before`: its VM in the first.
+    `has_migrated`: whether it did so within `AFTERMATH_S`."""
+    vm = cluster.vm(before.id)
+    if is_lost(cluster, before.node):
+        return Cause(f"its node {before.node} was lost or fenced", before.node not in scope.nodes)
+    for failure in cluster.failures:
+        if failure.resource == before.id and failure not in previous.failures:
+            return _judge_failure(scope, cluster, failure, has_migrated=has_migrated)
+    if vm is None or vm.orphan:
+        return Cause("somebody else has deleted its resource", is_unrelated=True)
+    if vm.is_disabled and not before.is_disabled:
+        return Cause("somebody else has changed its target-role", is_unrelated=True)
+    if vm.id in scope.resources or vm.live_migration.possible is not False:
+        return None  # A write during a colleague's live migration can restart the guest.
+    if set(vm.constraints) - set(before.constraints):
+        return Cause("somebody else has moved it", is_unrelated=True)
+    node = cluster.node(before.node or "")
+    if node is not None and node.standby and node.name not in scope.nodes:
+        return Cause(f"somebody else has put {node.name} into standby", is_unrelated=True)
+    return None
+
+
+def _judge_failure(
+    scope: Scope, cluster: Cluster, failure: Failure, *, has_migrated: bool
+) -> Cause:
+    is_elsewhere = failure.resource not in scope.resources and failure.node not in scope.nodes
+    if failure.task != "monitor":
+        return Cause(f"its {failure.task} failed on {failure.node}", is_elsewhere)
+    text = f"its monitor found it failed on {failure.node}"
+    if failure.rc != _NOT_RUNNING or has_migrated:
+        return Cause(text, is_elsewhere)  # The load of a migration can make a monitor time out.
+    return Cause(text, not may_kill_guests(scope, cluster, failure.node))
+
+
+def may_kill_guests(scope: Scope, cluster: Cluster, name: str) -> bool:
+    """Return whether the operation may take storage or memory from the guests of this node."""
+    if name not in scope.nodes:
+        return False
+    node = cluster.node(name)
+    if name in scope.disrupted_nodes or node is None:
+        return True
+    if node.memory_bytes is None or node.memory_used_bytes is None:
+        return True
+    # A killed guest has given its memory back, so count what the guests were promised too.
+    promised_bytes = sum(vm.memory_bytes or 0 for vm in cluster.vms if name in vm.nodes)
+    return max(node.memory_used_bytes, promised_bytes) > _FULL * node.memory_bytes
+
+
+def is_lost(cluster: Cluster, name: str | None) -> bool:
+    node = cluster.node(name or "")
+    return node is not None and node.state in LOST

@@ -1,0 +1,155 @@
+"""What an operation cannot have caused is a note, and the exit code follows its goal."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import MiB
+from backends.model import commands
+from backends.model.change import ChangeKind
+from backends.model.migration import MigrationPolicy
+from backends.operations.change.batch import propose_changes
+from backends.operations.change.rules import plan_change
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.move.proposal import propose_move
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.proposal import propose_reboot
+from support.operations.scene import HookedWriter, living, place, typed
+from support.workflow_helpers import confirm_and_run, failure_of
+
+
+@pytest.fixture
+async def context(journal):
+    """db-primary, build-7 and gitlab are on charlie. Without protection, they move one by one."""
+    backend = SimulatedBackend(3, 12, 1, 0, "calm")
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * MiB
+    async with living(backend):
+        yield Context(backend, journal, policy=MigrationPolicy(protect=False))
+
+
+def once(backend, condition, event):
+    """Let the event happen before the first command at which the condition holds."""
+    events = [event]
+
+    async def hook(_command):
+        if events and condition():
+            await events.pop()(backend)
+            await backend.refresh()
+
+    backend.writer = HookedWriter(backend.writer, hook)
+
+
+def at_first_write(backend, event):
+    once(backend, lambda: True, event)
+
+
+def stop(vm):
+    async def event(backend):
+        typed(backend, *commands.set_meta(vm, "target-role", "Stopped").argv)
+
+    return event
+
+
+def restart(vm):
+    async def event(backend):
+        await stop(vm)(backend)
+        await asyncio.sleep(30)
+        typed(backend, *commands.delete_meta(vm, "target-role").argv)
+
+    return event
+
+
+def power_off(vm):
+    async def event(backend):
+        typed(backend, "virsh", "destroy", backend.world.guest(vm).domain)
+
+    return event
+
+
+def move(vm, node):
+    async def event(backend):
+        typed(backend, *commands.move(vm, node).argv)
+        await asyncio.sleep(30)
+
+    return event
+
+
+def notes(reports):
+    return {each.vm: each.text for each in reports if each.is_note}
+
+
+async def evacuation(context):
+    return await propose_evacuation(context, "charlie")
+
+
+async def moves(context):
+    return await propose_move(context, ["build-7", "gitlab"], "bravo")
+
+
+async def restarts(context):
+    cluster = context.backend.cluster
+    planned = {vm: plan_change(cluster, ChangeKind.RESTART, vm) for vm in ("build-7", "gitlab")}
+    return await propose_changes(context, planned)
+
+
+async def rolling_reboot(context):
+    return await propose_reboot(context, await plan_rolling_reboot(context.backend, ("charlie",)))
+
+
+@pytest.mark.parametrize("propose", [evacuation, moves, restarts, rolling_reboot])
+@pytest.mark.parametrize("event", [stop, restart, power_off])
+async def test_the_end_of_a_bystander_is_a_note(context, propose, event):
+    proposal = await propose(context)
+    at_first_write(context.backend, event("web2"))
+    reports = await confirm_and_run(proposal)
+    assert [each.vm for each in reports if each.is_note] == ["web2"]
+
+
+async def test_a_guest_that_stops_with_a_disabled_one_is_a_note(context):
+    proposal = await moves(context)
+    at_first_write(context.backend, stop("api"))
+    assert "it depends on api" in notes(await confirm_and_run(proposal))["cache"]
+
+
+async def test_a_colleagues_move_with_a_restart_is_a_note(context):
+    proposal = await moves(context)
+    at_first_write(context.backend, move("legacy-erp", "bravo"))
+    assert "somebody else has moved it" in notes(await confirm_and_run(proposal))["legacy-erp"]
+
+
+@pytest.mark.parametrize(("node", "fails"), [("bravo", False), ("charlie", True)])
+async def test_a_lost_node_fails_a_move_only_if_it_is_involved(context, node, fails):
+    async def lose_node(backend):
+        backend.world.kill(node)
+        await asyncio.sleep(90)
+
+    proposal = await propose_move(context, ["gitlab"], "alpha")
+    once(context.backend, lambda: place(context.backend, "gitlab") == "alpha", lose_node)
+    if fails:
+        assert "without your consent" in (await failure_of(confirm_and_run(proposal))).what
+    else:
+        assert "bravo was lost" in notes(await confirm_and_run(proposal))["web2"]
+
+
+async def test_a_guest_that_dies_after_its_migration_stops_the_queue(context):
+    backend, proposal = context.backend, await moves(context)
+    once(backend, lambda: place(backend, "build-7") == "bravo", power_off("build-7"))
+    assert "build-7" in (await failure_of(confirm_and_run(proposal))).what
+    assert place(backend, "gitlab") == "charlie"
+
+
+async def test_a_colleagues_restart_does_not_excuse_later_harm(context):
+    async def restart_twice(backend):
+        await restart("web2")(backend)
+        await asyncio.sleep(30)
+        typed(backend, "crm_resource", "-r", "web2", "-p", "migration_transport", "-v", "tls")
+
+    proposal = await moves(context)
+    at_first_write(context.backend, restart_twice)
+    error = await failure_of(confirm_and_run(proposal))
+    assert "web2 was restarted without your consent" in error.what
