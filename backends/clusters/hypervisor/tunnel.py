@@ -11,9 +11,10 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
+from backends.clusters.hypervisor.daemon import GET_PERMISSION, check_daemon
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.relay import local_socket
-from backends.model.errors import NotPermitted, Unreachable, VmferryError
+from backends.model.errors import NotPermitted, Unreachable
 
 SOCKETS = ("/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock")
 """Of the monolithic daemon (or virtproxyd), and of the modular one."""
@@ -27,10 +28,6 @@ done
 """
 """Prints a line for each socket on which a process listens: whether this login may connect to it,
 which takes write permission (unix(7)), and which program could relay bytes."""
-
-
-class LibvirtDown(VmferryError):
-    """Seen on the node itself: libvirt does not run or does not answer. Guests may still run."""
 
 
 @asynccontextmanager
@@ -76,24 +73,24 @@ async def relay_command(host: Host, sockets: Sequence[str] = SOCKETS) -> tuple[s
     """
     answer = await host.run(("sh", "-c", _LOOK, "sh", *sockets))
     found = [line.split() for line in answer.stdout.decode(errors="replace").splitlines()]
+    if not found:
+        await check_daemon(host)
     return choose_relay(found, host.name)
 
 
 def choose_relay(found: list[list[str]], node: str) -> tuple[str, ...] | None:
     """The command for the first usable socket, from what `_LOOK` printed.
 
-    Raises `LibvirtDown` or `NotPermitted`.
+    Raises `Unreachable` or `NotPermitted`.
     """
     if not found:
-        raise LibvirtDown(
-            "libvirt is not running there", where=node, fix="start libvirtd, or virtqemud"
-        )
+        raise Unreachable("libvirt listens on none of its usual sockets", where=node)
     usable = next((words for words in found if words[0] == "open"), None)
     if usable is None:
         raise NotPermitted(
             f"this login may not open {found[0][1]}",
             where=node,
-            fix="use --sudo, log in as root, or add the login to the group libvirt",
+            fix=GET_PERMISSION,
         )
     _, socket, *tool = usable
     match Path(tool[0]).name if tool else None:

@@ -18,6 +18,7 @@ from backends.aio.race import cancel, until_one_ends
 from backends.backend import Console
 from backends.clusters.hypervisor import meminfo, workers
 from backends.clusters.hypervisor.console import domain_console
+from backends.clusters.hypervisor.daemon import LibvirtDown, check_daemon
 from backends.clusters.hypervisor.meminfo import NodeMemory
 from backends.clusters.hypervisor.stats import (
     SHORTEST_NS,
@@ -26,7 +27,7 @@ from backends.clusters.hypervisor.stats import (
     Sample,
     is_calm,
 )
-from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket, relay_command
+from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
@@ -62,7 +63,7 @@ _MEMORY_APART_S = 0.5
 _MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{workers.SCRIPT}")
 """Both are needed before the first sample is shown. One command costs less than two."""
 _NODE_WITHIN_S = 10.0
-_EXPLAINED_WITHIN_S = 2.0
+_EXPLAINED_WITHIN_S = 5.0
 _ALIVE_WITHIN_S = 1.0
 
 
@@ -358,9 +359,11 @@ class Watcher:
             if isinstance(error, Unreachable):
                 return error  # it says why there is no connection
             return Unreachable("the connection to the node was lost", where=self._node)
+        if self._spares_workers:
+            return error  # The daemon runs, and must not get another call.
         try:
-            async with asyncio.timeout(_EXPLAINED_WITHIN_S):
-                await relay_command(self._host)
+            async with asyncio.timeout(_EXPLAINED_WITHIN_S * self._host.pace.factor):
+                await check_daemon(self._host)
         except VmferryError as better:
             return better
         except TimeoutError:

@@ -7,7 +7,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket
+from backends.clusters.hypervisor.daemon import LibvirtDown
+from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog

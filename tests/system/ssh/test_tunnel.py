@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from backends.clusters.hypervisor.tunnel import LibvirtDown, choose_relay, libvirt_socket
+from backends.clusters.hypervisor.daemon import LibvirtDown
+from backends.clusters.hypervisor.tunnel import choose_relay, libvirt_socket
 from backends.clusters.ssh import LocalHost
 from backends.command_log import CommandLog
 from backends.model.errors import NotPermitted
@@ -34,7 +35,7 @@ async def greeting(path: Path) -> bytes:
 
 
 async def test_the_daemon_that_listens_is_reached_whichever_it_is(
-    here: LocalHost, tmp_path: Path
+    here: LocalHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A socket that a daemon has left behind is nobody's."""
     left, modular, absent = (str(tmp_path / name) for name in ("left", "modular", "absent"))
@@ -50,7 +51,10 @@ async def test_the_daemon_that_listens_is_reached_whichever_it_is(
         async with libvirt_socket(here, sockets) as path:
             assert await greeting(path) == b"libvirt"
     server.close()
-    with pytest.raises(LibvirtDown, match="libvirt is not running there"):
+    (tmp_path / "virsh").write_text("#!/bin/sh\necho failed to connect to the hypervisor; exit 1")
+    (tmp_path / "virsh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    with pytest.raises(LibvirtDown, match="virsh cannot connect there"):
         async with libvirt_socket(here, (left, absent)):
             pass
 

@@ -1,0 +1,58 @@
+"""What the watcher concludes from a node's `virsh`, for which a script stands in."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+import pytest
+
+from backends.aio.race import cancel
+from backends.clusters.hypervisor import watcher
+from backends.clusters.ssh import LocalHost
+from backends.command_log import CommandLog
+from backends.model.cluster import HypervisorState
+from support.waiting import until
+
+
+@pytest.fixture
+async def watch(tmp_path, monkeypatch):
+    """Return a function that starts a watcher, with this script as the node's virsh."""
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr(watcher, "load_client", lambda: None)
+    host, tasks = LocalHost("here", CommandLog()), []
+
+    def start(virsh):
+        for name, script in (("virsh", virsh), ("virt-admin", "exit 1")):
+            (tmp_path / name).write_text(f"#!/bin/sh\ncd {tmp_path}\n{script}\n")
+            (tmp_path / name).chmod(0o755)
+        watching = watcher.Watcher(host, "here", lambda: None)
+        tasks.append(asyncio.create_task(watching.run()))
+        return watching
+
+    yield start
+    await cancel(*tasks)
+    await host.close()
+
+
+@pytest.mark.parametrize(
+    ("error", "state", "reason"),
+    [
+        ("'/run/libvirt/virtqemud-sock': No such file or directory", "DOWN", "; start virtqemud"),
+        ("'/run/libvirt/libvirt-sock': Connection refused", "DOWN", "; start libvirtd"),
+        ("no connection driver available for qemu:///system", "DOWN", "no connection driver"),
+        ("'/run/libvirt/libvirt-sock': Permission denied", "UNKNOWN", "--sudo"),
+        ("authentication unavailable: no polkit agent available", "UNKNOWN", "--sudo"),
+    ],
+)
+async def test_libvirt_is_down_if_virsh_cannot_connect_although_it_may(watch, error, state, reason):
+    said = f"error: failed to connect to the hypervisor\nerror: {error}"
+    watching = watch(f'echo "{said}" >&2; exit 1')
+    await until(lambda: reason in (watching.view.hypervisor.reason or ""), "the reason")
+    assert watching.view.hypervisor.state is HypervisorState[state]
+
+
+async def test_libvirt_is_not_down_if_only_a_sample_fails(watch):
+    watching = watch("case $* in *domstats*) echo no statistics; exit 1 ;; esac")
+    await until(lambda: "no statistics" in (watching.view.hypervisor.reason or ""), "the reason")
+    assert watching.view.hypervisor.state is HypervisorState.UNKNOWN
