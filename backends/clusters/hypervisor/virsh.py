@@ -23,20 +23,28 @@ _END = "virsh ended with "
 _SCRIPT = f"""\
 export LC_ALL=C VIRSH_DEFAULT_CONNECT_URI=qemu:///system
 domains='domstats --list-active --nowait --raw --state'
+listener=
+trap '[ -z "$listener" ] || kill "$listener"' EXIT
+listen() {{ virsh event --all --loop >&3 2>&3 & listener=$!; }}
+keep_listening() {{ [ -z "$listener" ] || kill -0 "$listener" 2>/dev/null || listen; }}
 while read -r request domain; do
   case $request in
     node) {meminfo.SCRIPT}; ({workers.SCRIPT}) ;;
-    sample) virsh "nodeinfo; nodecpustats; nodememstats; $domains --cpu-total --balloon --vcpu" ;;
+    sample)
+      virsh "nodeinfo; nodecpustats; nodememstats; $domains --cpu-total --balloon --vcpu" &&
+        keep_listening ;;
     touch) virsh "$domains" ;;
     list) virsh -q list --name ;;
     versions) virsh version --daemon ;;
     job) virsh domjobinfo --rawstats --domain "$domain" ;;
-    listen) virsh event --all --loop >&3 & trap "kill $!" EXIT ;;
+    listen) listen ;;
   esac </dev/null 3>&2 2>&1
   printf '\\n{_END}%s\\n' $?
 done
 """
-"""Answers go to stdout, and events to stderr."""
+"""Answers go to stdout, and events to stderr. `virsh event` ends when libvirtd is restarted, so
+each sample starts it again if necessary."""
+_LISTENER_ENDED = "events received:"
 
 
 class VirshClient:
@@ -129,6 +137,6 @@ class VirshClient:
         async for line in lines_of(self._shell.stderr, self._node):
             if domain := virsh_output.parse_reboot(line):
                 self._resets[domain] = time.time()
-            if domain or line.startswith("event 'lifecycle'"):
+            if domain or line.startswith(("event 'lifecycle'", _LISTENER_ENDED)):
                 notify()
         notify()

@@ -56,3 +56,14 @@ async def test_libvirt_is_not_down_if_only_a_sample_fails(watch):
     watching = watch("case $* in *domstats*) echo no statistics; exit 1 ;; esac")
     await until(lambda: "no statistics" in (watching.view.hypervisor.reason or ""), "the reason")
     assert watching.view.hypervisor.state is HypervisorState.UNKNOWN
+
+
+async def test_reset_is_seen_after_a_restart_of_libvirtd_has_ended_the_listener(watch):
+    watching = watch("""case $* in
+      *domstats*) echo "idle: 1"; echo "Domain: 'db1'" ;;
+      event*)
+        [ -e restarted ] || { touch restarted; echo "events received: 0"; exit; }
+        echo "event 'reboot' for domain 'db1'"; exec sleep 600 ;;
+    esac""")
+    await until(lambda: watching.view.sample, "a sample")
+    await until(lambda: (now := watching.view.sample) and now.domains["db1"].reset_at, "the reset")
