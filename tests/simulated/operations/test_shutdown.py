@@ -249,6 +249,10 @@ async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -
         ("ceph-mon", {}, False, True),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 0\n")}, False, False),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 3\n")}, True, False),
+        ("glusterfsd", {"gluster heals": (1, "#volume a\n", "File too large")}, True, False),
+        ("glusterfsd", {"gluster heals": (1, "", "Connection failed")}, True, False),
+        ("glusterfsd", {"gluster heals": (1, "#volume a\nVolume a is not started")}, False, True),
+        ("glusterfsd", {"gluster heals": (127, "")}, False, True),
         ("nfsd", {}, False, True),
     ],
 )

@@ -37,6 +37,7 @@ from backends.model.findings import (
     Fix,
     MigrationPath,
     Probe,
+    ProbeResult,
     State,
     Topic,
 )
@@ -61,6 +62,8 @@ _READ = ("qemu-io", "-r", "-U", "-f", "raw", "-c", "read 0 512", "-c", "sigraise
 """It ends by a signal, since libgfapi takes seconds to shut down."""
 _BRICK_DOWN = re.compile(r"^Brick (.+)\nStatus: (?!Connected)", re.MULTILINE)
 _HEALING = re.compile(r"^Number of entries: (?!0$)", re.MULTILINE)
+_NOTHING_TO_HEAL = re.compile(r"is not of type replicate|is not started")
+_DENIED = re.compile(r"Permission denied|Only super user")
 
 
 class Volume(Struct, frozen=True):
@@ -185,7 +188,23 @@ def _judge_bricks(_daemons: Daemons, answers: Answers) -> Need | None:
         return Need(Spare.NO, "a brick is down")
     if _HEALING.search(answer.stdout):
         return Need(Spare.NOT_YET, "a brick is still healing")
+    if _has_failed(answer):
+        # This node may have the last good copy.
+        said = cite(answer.said) if answer.said else f"exit status {answer.exit_status}"
+        return Need(Spare.NOT_YET, f"`gluster volume heal` fails ({said})")
     return None if answer.ok and "Number of entries" in answer.stdout else Need(Spare.UNKNOWN)
+
+
+def _has_failed(answer: ProbeResult) -> bool:
+    """Return whether Gluster could have reported on a volume's bricks, but did not."""
+    if answer.ok or not answer.answered:
+        return False  # A probe that has not ended is late, which holds a reboot by itself.
+    if answer.missing or _DENIED.search(answer.stderr):
+        return False  # No wait would change that.
+    volumes = f"\n{answer.stdout}".split("\n#volume ")[1:]
+    unreported = sum("Number of entries" not in volume for volume in volumes)
+    without_replicas = len(_NOTHING_TO_HEAL.findall(answer.stdout + answer.stderr))
+    return not without_replicas or unreported > without_replicas
 
 
 KIND = Kind(
