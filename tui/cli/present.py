@@ -7,17 +7,17 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from backends.aio.race import cancel
-from backends.analysis.health.causes import Errors, failed_fencings
+from backends.analysis.health.causes import Errors
 from backends.analysis.health.migrations import needs_watching
 from backends.analysis.health.problems import Grade, Health, HealthInputs, Problem
 from backends.analysis.health.text import details, headline, step_text
-from backends.analysis.states import SILENT, is_slow_start, presence
+from backends.analysis.states import SILENT, presence
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.findings import NO_ANSWER
 from backends.model.replace import replace
 from tui.cli.output import Tone, say
+from tui.session.delays import explain_delays
 
 LOOKS_BACK_S = 12 * 3600.0
 WITHIN_S = 5.0
@@ -44,17 +44,16 @@ async def watch_migrations(backend: Backend, cluster: Cluster) -> Cluster:
 async def look_up(backend: Backend, cluster: Cluster, within_s: float = WITHIN_S) -> HealthInputs:
     """The real errors of its failures, and since when guests are down, as far as the nodes tell in
     time. A cluster that is well is not asked. Raises nothing."""
-    errors, since, waits, fencing = await asyncio.gather(
+    errors, since, delays = await asyncio.gather(
         _errors(backend, cluster, within_s),
         _down_since(backend, cluster, within_s),
-        _find_lease_waits(backend, cluster, within_s),
-        _find_fencing_errors(backend, cluster, within_s),
+        explain_delays(backend, cluster, within_s),
     )
     return HealthInputs(
         errors=errors,
         down_since=since,
-        lease_waits=waits,
-        fencing_errors=fencing,
+        lease_waits=delays.lease_waits,
+        fencing_errors=delays.fencing_errors,
         left_off=_find_left_off(cluster),
     )
 
@@ -66,36 +65,6 @@ def _find_left_off(cluster: Cluster) -> tuple[str, ...]:
     from backends.operations.reboot.progress import find_left_off
 
     return find_left_off(Journal.default(), cluster)
-
-
-async def _find_lease_waits(backend: Backend, cluster: Cluster, within_s: float) -> frozenset[str]:
-    waiting: set[str] = set()
-    if slow := [vm for vm in cluster.vms if is_slow_start(cluster, vm)]:
-        from backends.doctor.checks.storage.sanlock import STATUS, waits_for_lease
-
-        with suppress(TimeoutError, VmferryError):
-            async with asyncio.timeout(within_s):
-                for node in sorted({vm.node for vm in slow if vm.node}):
-                    facts = await backend.collect(node, [STATUS])
-                    status = facts.outputs.get(STATUS.name, NO_ANSWER)
-                    waiting |= {vm.id for vm in slow if waits_for_lease(status, vm.domain or vm.id)}
-    return frozenset(waiting)
-
-
-async def _find_fencing_errors(
-    backend: Backend, cluster: Cluster, within_s: float
-) -> Mapping[str, str]:
-    errors: dict[str, str] = {}
-    if nodes := [n.name for n in cluster.nodes if n.unclean and failed_fencings(cluster, n.name)]:
-        from backends.logs.failures import explain_fencing
-
-        with suppress(TimeoutError, VmferryError):
-            async with asyncio.timeout(within_s):
-                for node in nodes:
-                    ended = failed_fencings(cluster, node)[-1].at or cluster.taken_at
-                    if error := await explain_fencing(backend, node, ended):
-                        errors[node] = error
-    return errors
 
 
 async def _errors(backend: Backend, cluster: Cluster, within_s: float) -> Errors:

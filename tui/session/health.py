@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from backends.analysis.health.assessment import HealthAssessor
 from backends.analysis.health.incidents import Incident
@@ -16,6 +17,7 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
 from backends.model.timeline import down_at
+from tui.session.delays import Delays, explain_delays, has_delays
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.forecasts import MigrationWarnings
@@ -27,6 +29,8 @@ from tui.session.runner import ActionRunner
 GROUP = "mobilities"
 REST_FACTOR = 20.0
 """The pause after asking the scheduler, as a multiple of the time that it took."""
+_DELAYS_GROUP = "delays"
+_DELAYS_EVERY_S = 15.0
 
 
 class HealthMonitor:
@@ -59,6 +63,8 @@ class HealthMonitor:
         """What the answers are based on."""
         self._asking = False
         self._next_at = 0.0
+        self._delays = Delays()
+        self._delays_due_at = 0.0
         self._judge = HealthAssessor()
         self.assessment = Assessment()
         self._shown: Problem | Incident | None = None
@@ -78,6 +84,7 @@ class HealthMonitor:
         is_waiting = any(each.reboots_nodes for each in self._runner.under_way)
         if not only_numbers or self._down_since[0] is not self._session_history.entries:
             self._down_since = self._session_history.entries, self._date_outages(cluster)
+        self._follow_delays(cluster)
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,
@@ -86,6 +93,8 @@ class HealthMonitor:
             frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
             dict(self._session_history.errors_of(cluster)),
             self._down_since[1],
+            lease_waits=self._delays.lease_waits,
+            fencing_errors=self._delays.fencing_errors,
             left_off=self._reboot.list_left_off(cluster),
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
@@ -104,6 +113,20 @@ class HealthMonitor:
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment
+
+    def _follow_delays(self, cluster: Cluster) -> None:
+        """Look up in the background why a start or a fencing does not end."""
+        # The nodes can only tell about the present.
+        if cluster.history_position is not None or not has_delays(cluster):
+            self._delays, self._delays_due_at = Delays(), 0.0
+        elif self._monotonic() >= self._delays_due_at:
+            self._delays_due_at = self._monotonic() + _DELAYS_EVERY_S
+            work = partial(self._explain_delays, cluster)
+            self._runner.ui.run_in_background(_DELAYS_GROUP, work, exclusive=True)
+
+    async def _explain_delays(self, cluster: Cluster) -> None:
+        self._delays = await explain_delays(self._runner.backend.present, cluster, _DELAYS_EVERY_S)
+        self._runner.ui.redraw()
 
     def _date_outages(self, cluster: Cluster) -> Mapping[str, float]:
         if all(

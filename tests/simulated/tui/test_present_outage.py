@@ -1,6 +1,9 @@
 """During an outage, the board leads with its cause, and shows nothing green beside it."""
 
+from unittest.mock import AsyncMock
+
 from backends.clusters.simulated import SimulatedBackend
+from simulated.cli.test_present_outage import starting
 from support.app_operator import Operator, at_the_app
 from tui.app import VmferryApp
 
@@ -41,3 +44,16 @@ async def test_a_coming_reboot_has_no_green_failover_and_no_abort_that_is_refuse
         await operator.pilot.pause()
         assert operator.lines()[0].count("✔") == 1, "only the quorum"
         assert not operator.sees("a Abort")
+
+
+async def test_board_quotes_the_error_of_the_fence_agent(journal, monkeypatch):
+    said = "Unable to establish IPMI session"
+    monkeypatch.setattr("backends.logs.failures.explain_fencing", AsyncMock(return_value=said))
+    backend = SimulatedBackend(4, 8, 1, 0, "fencing-fails")
+    async with at_the_app(backend, journal, size=(200, 24)) as operator:
+        await operator.until_sees(f"FAILED ({said})", step_s=2)
+
+
+async def test_board_names_the_lease_that_a_start_waits_for(journal):
+    async with at_the_app(starting(100, " ADD"), journal, size=(200, 24)) as operator:
+        await operator.until_sees("waits for a sanlock lease", step_s=0)
