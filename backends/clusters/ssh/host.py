@@ -186,10 +186,13 @@ class Host(ABC):
                     await _send_password(process, password)
                     answer = await self._exchange(argv[0], process, stdin, patience)
             except TimeoutError:
+                # The name of the shell would tell the operator nothing.
+                program = "a script of vmferry" if argv[0] in ("sh", "bash") else argv[0]
                 raise TimedOut(
-                    f"{argv[0]} {patience.exhausted()}",
+                    f"{program} {patience.exhausted()}",
                     where=self.name,
-                    fix="check the load of that machine, or try again with --timeout-factor 3",
+                    fix="check the load of that machine and the connection to it, or try again with"
+                    " --timeout-factor 3",
                 ) from None
             finally:
                 self.answering -= 1
