@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from backends.journal.fingerprint import Fingerprint, Recorded
 from backends.model.change import ChangeKind, Step
 from backends.model.cluster import Constraint
+from backends.model.consent import MigrationTerms
 from backends.model.plan import Command
 from backends.model.reboot import RollingReboot
 
@@ -34,7 +35,7 @@ class Evacuee(Struct, frozen=True):
 
 
 class Intent(Struct, frozen=True, kw_only=True):
-    """The fields of every intent. `Run.begin` fills in cluster, time, run and losses."""
+    """The fields of every intent. `Run.begin` fills in cluster, time, run and consent."""
 
     kind: str
     cluster: str | None = None
@@ -47,6 +48,8 @@ class Intent(Struct, frozen=True, kw_only=True):
     """The VMs whose guests may be stopped, as the operator confirmed."""
     losses: tuple[str, ...] = ()
     """The losses of state that the operator has accepted."""
+    terms: MigrationTerms | None = None
+    """`None` up to release 0.3.0."""
 
     @property
     def resource(self) -> str:
@@ -241,6 +244,8 @@ class PowerIntent(Intent, frozen=True, kw_only=True):
 
 
 class SupervisionIntent(Intent, frozen=True, kw_only=True):
+    """Has the migrations of the first write. Notes add those of later ones."""
+
     kind: str = "supervise"
     protected: tuple[Evacuee, ...] = field(default=(), name="evacuees")
     """The VMs that are recovered if their migration fails."""

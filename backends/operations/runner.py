@@ -10,11 +10,10 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
-from backends.operations.core.losses import require_accepted
+from backends.operations.core.losses import URGENT_WITHIN_S, require_accepted
 from backends.operations.core.outcome import describe_news
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import Safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.rescue.supervision import protect_permanently, supervise
 from backends.operations.rescue.supervisor import start_operation
@@ -70,21 +69,29 @@ async def safe_path(
         run = replace(
             run,
             unchecked=unchecked,
-            safeguards=Safeguards() if proposal.in_turns else proposal.safeguards,
+            terms=proposal.terms,
+            forecasts=proposal.safeguards.forecasts,
             overcommitted=[a.resource for a in proposal.actions if a.target in consent.overfilled],
             adopted=adopted,
             bans=proposal.bans,
             losses=consent.losses,
-            losses_checked_at=proposal.losses_checked_at,
         )
+        if proposal.is_urgent and proposal.stopped:  # A rescue cannot turn back once it has begun.
+            await run.require_accepted_losses(proposal.actions, URGENT_WITHIN_S)
         if proposal.stops_cluster:
             yield run
             return
         consented = (*consent.stopped, *proposal.dead)
-        check = ClosingCheck(run, consented, proposal.actions, proposal.name)
-        async with check.watching(), supervise(run, run.safeguards) as supervised:
-            await protect_permanently(supervised)
-            yield supervised
+        check = ClosingCheck(
+            run,
+            consented,
+            proposal.actions,
+            proposal.name,
+            companions=proposal.safeguards.companions,
+        )
+        async with check.watching(), supervise(run):
+            await protect_permanently(run)
+            yield run
             await check.settle()
 
 

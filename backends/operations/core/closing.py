@@ -20,6 +20,7 @@ from backends.operations.core.copies import find_copies
 from backends.operations.core.outcome import Setback, conclude, note_setbacks
 from backends.operations.core.run import Run
 from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy, note
+from backends.operations.core.turns import Companions
 
 IDLE_S = 30.0
 """What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
@@ -34,6 +35,7 @@ class ClosingCheck:
 
     What the operation cannot have caused is only a note. `is_interim`: the operation's own check
     surrounds this one, and reports the notes. `moved`: the VMs that it has migrated so far.
+    `companions`: those of whose risks the plan has warned.
     """
 
     def __init__(
@@ -45,6 +47,7 @@ class ClosingCheck:
         *,
         is_interim: bool = False,
         moved: Collection[str] = (),
+        companions: Iterable[Companions] = (),
     ) -> None:
         self._report, self._is_interim = run.report, is_interim
         self._backend = backend = run.backend
@@ -53,7 +56,7 @@ class ClosingCheck:
         self._expected = {_resource(action.resource) for action in actions}
         self._began = time.time()
         self._earlier = {migration.vm for migration in backend.cluster.migrations}
-        risks = [pair for each in run.safeguards.companions for pair in each.losses]
+        risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
         self._is_settled = False

@@ -28,6 +28,7 @@ from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
 from backends.model.commands import clear_node_history, moves, standby
+from backends.model.consent import MigrationTerms
 from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report, Topic
@@ -38,10 +39,17 @@ from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
+from backends.operations.core.outlook import Outlook, describe_safeguards
 from backends.operations.core.overview import add_overview, add_refused_rows
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
-from backends.operations.core.safeguards import Safeguards, choose_safeguards, plan_safeguards
+from backends.operations.core.risks import list_known_risks
+from backends.operations.core.safeguards import (
+    Safeguards,
+    choose_safeguards,
+    derive_safeguards,
+    forecast_migrations,
+)
 from backends.operations.core.steps import require_vm
 from backends.operations.core.writes import list_writes
 
@@ -201,33 +209,32 @@ def _adopt(draft: Proposal[P]) -> Proposal[P]:
 async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     """Add protection and forecast, and the other guests that a failure would stop all the same."""
     context, backend = draft.context, draft.context.backend
-    live = [action for action in draft.actions if action.resource not in draft.stopped]
-    safeguards = await plan_safeguards(
-        backend,
-        context.journal,
-        live,
-        context.policy,
-        draft.protected,
-        draft.at_once,
-        moved=moved_by(draft.commands),
+    terms = MigrationTerms(context.policy, draft.protected, draft.stopped)
+    forecasts = await forecast_migrations(
+        backend, context.journal, draft.actions, terms, limit=draft.at_once
     )
+    safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(draft.commands))
+    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, draft.at_once)
+    terms = replace(terms, risks=list_known_risks(safeguards))
     try:
         commands = await _list_writes(draft, safeguards)
     except BadAnswer as error:
-        safeguards = Safeguards(warnings=(f"no migration can be protected: {error.text}",))
+        safeguards = Safeguards()
+        terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
+        outlook = Outlook(warnings=(f"no migration can be protected: {error.text}",))
         commands = await _list_writes(draft, safeguards)
     failures = await asyncio.gather(
         *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
     # The notes of many VMs would hide the warnings.
-    shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
+    shown = len(outlook.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
-    draft = replace(draft, safeguards=safeguards, commands=commands)
+    draft = replace(draft, terms=terms, safeguards=safeguards, outlook=outlook, commands=commands)
     return replace(
         draft,
-        forecast=(*draft.forecast, *safeguards.notes[:shown], *_describe_total(draft)),
-        risks=(*draft.risks, *safeguards.notes[shown:], *safeguards.routine, *later),
-        warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
+        forecast=(*draft.forecast, *outlook.notes[:shown], *_describe_total(draft)),
+        risks=(*draft.risks, *outlook.notes[shown:], *outlook.routine, *later),
+        warnings=(*draft.warnings, *outlook.warnings, *chain.from_iterable(failures)),
     )
 
 
@@ -361,7 +368,6 @@ async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
         draft,
         losses=(*draft.losses, *losses.known),
         warnings=(*losses.warnings, *draft.warnings),
-        losses_checked_at=time.time(),
         not_checked=(*draft.not_checked, *map(str, losses.not_checked)),
         needs_unchecked=draft.needs_unchecked or any(e.needs_consent for e in losses.not_checked),
     )

@@ -90,7 +90,7 @@ async def confirm_facts(
     _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
     if not allow_unchecked:
         doubts += await _check_starts(backend, judgement.actions)
-        _require_checked((*judgement.not_checked, *doubts))
+        require_checked((*judgement.not_checked, *doubts))
 
 
 async def require_live(
@@ -123,14 +123,14 @@ async def require_live(
             _require_no_fault(findings, move, needs_room=vm not in does_not_fit)
         doubts = list_unchecked(findings, [move])
         if vm not in unchecked:
-            _require_checked(doubts)
+            require_checked(doubts)
         for doubt in doubts:
             report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))
 
 
 async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> None:
     """Raise `Refused` if a stopped VM would start on a replica that may be stale."""
-    _require_checked(await _check_starts(backend, actions))
+    require_checked(await _check_starts(backend, actions))
 
 
 def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
@@ -204,7 +204,7 @@ def _require_in_place(cluster: Cluster, moves: Iterable[Action]) -> None:
             raise Refused(describe_sighting(vm), fix=advise_on_sighting(cluster, vm))
 
 
-def _require_checked(doubts: Iterable[Unchecked]) -> None:
+def require_checked(doubts: Iterable[Unchecked]) -> None:
     if grave := dict.fromkeys(str(each) for each in doubts if each.needs_consent):
         raise Refused(
             f"a guest's data depends on what was not checked: {'; '.join(grave)}",

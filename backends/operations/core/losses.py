@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
@@ -23,8 +22,6 @@ from backends.operations.core.unmounts import find_killed_domains
 
 WITHIN_S = 10.0
 URGENT_WITHIN_S = 2.0
-VALID_FOR_S = 30.0
-"""If a guest is stopped later than this after its plan was made, the nodes are asked again."""
 _NO_REPORT = Report(())
 
 
@@ -95,8 +92,11 @@ def require_accepted(losses: Collection[GuestLoss], accepted: Collection[str]) -
         )
 
 
-def is_recent(checked_at: float | None) -> bool:
-    return checked_at is not None and 0 <= time.time() - checked_at < VALID_FOR_S
+def is_start_at_home(cluster: Cluster, action: Action) -> bool:
+    """Return whether a guest starts where it ran last, as far as the operation history knows."""
+    vm = cluster.vm(action.resource)
+    home = (vm.node or last_stopped_on(vm)) if vm else None
+    return action.kind is ActionKind.START and home in (None, action.target)
 
 
 def _list_stops(

@@ -13,6 +13,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.audit import Audit, PlannedMoves
 from backends.model.cluster import VM, CibVersion, Cluster
+from backends.model.consent import DEFAULT_TERMS, MigrationTerms
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, Editable, NodeRow, Overview, PlanEdits, Row
@@ -23,6 +24,7 @@ from backends.model.text import some_of
 from backends.operations.core.facts import Judgement
 from backends.operations.core.losses import GuestLoss
 from backends.operations.core.outcome import Goal
+from backends.operations.core.outlook import Outlook
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
 
@@ -35,6 +37,7 @@ OVERFILL = "OVERFILL"
 P = TypeVar("P")
 _NO_FACTS = Judgement()
 _NO_SAFEGUARDS = Safeguards()
+_NO_OUTLOOK = Outlook()
 
 
 class Context(Struct, frozen=True):
@@ -104,14 +107,17 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Of moves: one for each target."""
     protected: tuple[str, ...] = ()
     """The VMs that get `on-fail=block` first, for good."""
+    terms: MigrationTerms = DEFAULT_TERMS
     safeguards: Safeguards = _NO_SAFEGUARDS
+    """What its migrations would get now. Only for showing: each write derives its own."""
+    outlook: Outlook = _NO_OUTLOOK
     adopted: tuple[Record, ...] = ()
     """What abandoned operations have left, and it takes back."""
     bans: frozenset[str] = frozenset()
     """The ids of those that existed when it was made."""
     facts: Judgement = _NO_FACTS
     in_turns: bool = False
-    """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
+    """Whether it reads facts and makes forecasts for each of its parts, when that is due."""
     turns: tuple[tuple[str, tuple[Action, ...]], ...] = ()
     """The nodes that it empties one after the other, each with the net moves of its turn."""
     at_once: int | None = None
@@ -172,7 +178,6 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """What guests lose besides their uptime. It needs a consent of its own."""
     overfilled: tuple[str, ...] = ()
     """The nodes that have too little memory for the overview's VMs. That needs its own consent."""
-    losses_checked_at: float | None = None
     needs_unchecked: bool = False
     """Whether something in `not_checked` needs a consent of its own."""
     hazard: str = ""
@@ -185,7 +190,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     @property
     def duration_s(self) -> float | None:
         """The forecast for all its live migrations. After each turn, the VMs come back."""
-        total_s, ways = self.safeguards.total_s, 2 if self.in_turns else 1
+        total_s, ways = self.outlook.total_s, 2 if self.in_turns else 1
         return total_s and ways * total_s
 
     @property

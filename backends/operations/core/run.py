@@ -26,24 +26,35 @@ from backends.journal.store import Intent, Journal
 from backends.model import commands as build
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
-from backends.model.effects import begins_maintenance, meta_changed_by
+from backends.model.consent import DEFAULT_TERMS, MigrationTerms
+from backends.model.effects import begins_maintenance, meta_changed_by, moved_by
 from backends.model.errors import (
     Outdated,
     Refused,
     Unreachable,
 )
+from backends.model.migration import Estimate
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.core.baseline import take_baseline
-from backends.operations.core.facts import require_live, require_newest_data
+from backends.operations.core.facts import require_checked, require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
-from backends.operations.core.losses import find_losses, is_recent, require_accepted
+from backends.operations.core.losses import (
+    WITHIN_S,
+    find_losses,
+    is_start_at_home,
+    require_accepted,
+)
 from backends.operations.core.outcome import Claim, Outcome, Setback
 from backends.operations.core.release import Keep, Release, examine_release, list_held
+from backends.operations.core.risks import require_known_risks
 from backends.operations.core.safeguards import (
+    Safeguards,
     choose_safeguards,
+    derive_safeguards,
     drop_needed,
+    forecast_migrations,
 )
 from backends.operations.core.sender import Sender, read_only_error
 from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
@@ -78,8 +89,19 @@ TakenBack = Callable[[Cluster], Iterable[Record]]
 class Supervision(Protocol):
     """What the parts of an operation may ask of the loop that watches its migrations."""
 
-    def steering(self, run: Run) -> AbstractContextManager[None]:
-        """Steer by the safeguards of this run, and write into its journal entry."""
+    @property
+    def safeguards(self) -> Safeguards:
+        """What the writes within `steering` have given their migrations."""
+
+    @property
+    def run(self) -> Run:
+        """The run with which it acts, and which has the journal entry of the supervision."""
+
+    def steering(self, run: Run, recalled: Safeguards) -> AbstractContextManager[None]:
+        """Steer the migrations of this run. `recalled`: those that an interrupted run began."""
+
+    def add_safeguards(self, safeguards: Safeguards) -> None:
+        """Journal the safeguards of the next write, and steer its migrations by them."""
 
     def observing(self, observer: Callable[[Cluster], None]) -> AbstractContextManager[None]:
         """Call the observer with each cluster state."""
@@ -120,7 +142,14 @@ class Run(Sender, frozen=True, kw_only=True):
     """The VMs whose plan says that the target has too little memory."""
     losses: Collection[str] = ()
     """The losses of state that the operator has accepted, as `GuestLoss.summary`."""
-    losses_checked_at: float | None = None
+    terms: MigrationTerms = DEFAULT_TERMS
+    forecasts: tuple[Estimate, ...] = ()
+    """The plan's measurements, so that a migration gets the tuning that the plan has shown."""
+
+    @property
+    def safeguards(self) -> Safeguards:
+        """What the writes so far have given their migrations."""
+        return self.supervisor.safeguards
 
     @property
     def supervisor(self) -> Supervision:
@@ -146,7 +175,8 @@ class Run(Sender, frozen=True, kw_only=True):
     def begin(self, intent: Intent) -> Iterator[Run]:
         """Yield a part with a new journal entry. Raises `BadConfiguration` without a journal."""
         intent = replace(intent, cluster=self.cluster.name, at=time.time(), run=self.life.run)
-        entry = self.journal.create_entry(replace(intent, losses=tuple(self.losses)), self.cluster)
+        intent = replace(intent, losses=tuple(self.losses), terms=self.terms)
+        entry = self.journal.create_entry(intent, self.cluster)
         try:
             yield replace(self, entries=(entry,), subject="")
         finally:
@@ -198,23 +228,44 @@ class Run(Sender, frozen=True, kw_only=True):
                 actions = await self._simulate(wanted)
                 migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
                 spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
+                is_only_reverting = not wanted
                 if holds := list_held(each for each in spent if each.cause != each.resource):
                     wanted, actions = await self._add_releases(holds, wanted, actions)
-                if await self._clear_histories(actions, probed):
+                safeguards = await self._derive_safeguards(wanted, actions)
+                guards = await choose_safeguards(self.backend, safeguards, wanted, actions)
+                held = _list_held((*wanted, *guards))
+                if not is_only_reverting:  # A refusal would leave the holds in place.
+                    require_known_risks(self.cluster, safeguards, self.terms, held, self.stoppable)
+                if await self._clear_histories(actions, safeguards, probed):
                     continue
-                guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
-                if held := _list_held((*wanted, *guards)):  # a migration would never end then
+                await self.require_accepted_losses(actions)
+                if held:  # a migration would never end then
                     await self.let_migrations_begin(partial(_is_among, held))
                 if wanted:
                     await self.backend.catch_up()  # a migration begins without a new epoch
                 spent = drop_needed(self.cluster, spent, actions)
-                self._watch(actions)
-                if await self._commit(baseline, is_valid, wanted, guards, spent, stage):
+                self._supervise(actions, safeguards)
+                if await self._commit(
+                    baseline, is_valid, wanted, guards, self.safeguards, spent, stage
+                ):
                     return actions
         raise _restless()
 
-    def _watch(self, actions: Iterable[Action]) -> None:
-        """Have the migrations of a write supervised, also those that no plan has foreseen."""
+    async def _derive_safeguards(
+        self, wanted: Sequence[Command], actions: Sequence[Action]
+    ) -> Safeguards:
+        """Return the safeguards for the migrations of a write, also those that no plan foresaw."""
+        known = (*self.forecasts, *self.safeguards.forecasts)
+        forecasts = await forecast_migrations(
+            self.backend, self.journal, actions, self.terms, known
+        )
+        moved = self.safeguards.moved | moved_by(wanted)
+        return await derive_safeguards(self.backend, self.terms, forecasts, moved)
+
+    def _supervise(self, actions: Iterable[Action], safeguards: Safeguards) -> None:
+        """Hand the migrations of a write to the supervisor, before they can begin."""
+        if safeguards.vms:
+            self.supervisor.add_safeguards(safeguards)
         if vms := [each.resource for each in actions if each.kind is ActionKind.MIGRATE]:
             self.supervisor.watch(vms)
 
@@ -267,12 +318,15 @@ class Run(Sender, frozen=True, kw_only=True):
                 wanted = _list(commands, self.cluster)
                 is_valid = partial(_has_same_nodes, self.cluster, may_write)
                 actions = (await check() if check is not None else None) or ()
-                guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
+                safeguards = await self._derive_safeguards(wanted, actions)
+                guards = await choose_safeguards(self.backend, safeguards, wanted, actions)
                 if wanted and not is_urgent:
                     await self.let_migrations_begin(partial(is_fragile, self.cluster))
                     await self.backend.refresh()
-                self._watch(actions)
-                if await self._commit(baseline, is_valid, wanted, guards, (), stage):
+                self._supervise(actions, safeguards)
+                if await self._commit(
+                    baseline, is_valid, wanted, guards, self.safeguards, (), stage
+                ):
                     return
         raise _restless()
 
@@ -300,17 +354,20 @@ class Run(Sender, frozen=True, kw_only=True):
             raise Refused(why, fix="get libvirt to work there first")
         stoppable = [*self.stoppable, *(each.resource for each in diverted)]
         await self.allowing(stoppable).require_live(caused)
-        await self._require_no_new_loss(stopped, actions)
         return actions
 
-    async def _require_no_new_loss(self, stopped: Sequence[str], actions: Sequence[Action]) -> None:
-        """Raise `Refused` if a stop would lose more than its plan named, which may be hours old.
-        A start is not refused here, since that would leave the guest of a restart down."""
-        if is_recent(self.losses_checked_at):
-            return
-        stops = [each for each in actions if each.kind is not ActionKind.START]
-        losses = await find_losses(self.backend, stopped, stops)
+    async def require_accepted_losses(
+        self, actions: Sequence[Action], within_s: float = WITHIN_S
+    ) -> None:
+        """Ask the nodes what guests would lose by these actions now. Raises `Refused` if that is
+        more than the operator has accepted."""
+        # The stop has already lost whatever such a start lacks. A refusal would only keep it down.
+        judged = [each for each in actions if not is_start_at_home(self.cluster, each)]
+        stopped = stopped_guests(self.cluster, actions)
+        losses = await find_losses(self.backend, stopped, judged, within_s=within_s)
         require_accepted(losses.known, self.losses)
+        if not {*stopped} <= {*self.unchecked}:
+            require_checked(losses.not_checked)
         for doubt in losses.not_checked:
             self.say(Stage.PREPARING, f"not checked: {doubt}")
 
@@ -335,11 +392,11 @@ class Run(Sender, frozen=True, kw_only=True):
         )
 
     async def _clear_histories(
-        self, actions: Sequence[Action], probed: set[tuple[str, str]]
+        self, actions: Sequence[Action], safeguards: Safeguards, probed: set[tuple[str, str]]
     ) -> bool:
         """Clear the histories that endanger these migrations, and add their VMs and nodes to
         `probed`. Return whether there were any."""
-        unprobed = [each for each in self.safeguards.list_probes(actions) if each not in probed]
+        unprobed = [each for each in safeguards.list_probes(actions) if each not in probed]
         stays = [*earlier_stays(self.cluster, actions)] or unprobed
         with suppress(Outdated):
             for vm, node in stays:

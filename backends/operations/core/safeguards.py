@@ -1,27 +1,22 @@
-"""Plans the safeguards of live migrations: protection, tuning to fit the forecast, holds for
+"""Derives the safeguards of live migrations: protection, tuning to fit the forecast, holds for
 dependent resources, and an order for VMs that migrate together.
 
+`Run` derives them for each write, from the state that it has simulated, and sets them in that
+write. A plan derives them in the same way, but only to show them.
+
 Protection and tuning are set on the VM's operations `migrate_to` and `migrate_from`. Unlike the
-parameters of the resource, these change without a restart. `Run.change` sets them in the write that
-begins a migration.
+parameters of the resource, these change without a restart.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import at_once, needs_own_batch
 from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
 from backends.analysis.moves.estimate import (
-    AUTO_CONVERGE,
-    PARALLEL,
-    busy_text,
-    estimate_text,
-    estimate_total_s,
     fit_options,
     fit_timeout_s,
 )
@@ -30,22 +25,17 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.consent import MigrationTerms
 from backends.model.errors import NotPermitted
-from backends.model.migration import DEFAULT_POLICY, Estimate, MigrationPolicy, pause_text
+from backends.model.migration import Estimate
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
-from backends.model.text import some_of
 from backends.operations.core.bystanders import find_dependents, is_active, plan_hold
 from backends.operations.core.measurements import Trip, estimate_migrations
 from backends.operations.core.protection import BLOCK, needs_block, protections, with_on_fail_block
 from backends.operations.core.simulation import predict_side_effects
-from backends.operations.core.turns import Companions, describe_risks, find_companions, list_turns
-
-_OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which throttles the guest if the migration needs that",
-    PARALLEL: "parallel streams",
-}
+from backends.operations.core.turns import Companions, find_companions, list_turns
 
 
 class Safeguard(Struct, frozen=True):
@@ -63,32 +53,38 @@ class Safeguard(Struct, frozen=True):
     """The resources that Pacemaker would stop while the VM is blocked."""
     resident_bytes: int | None = None
     dirty_rate: float | None = None
-    """In bytes per second, as measured for the plan."""
+    """In bytes per second, as measured for the forecast."""
+    obstacle: str | None = None
+    """Why it cannot be protected."""
 
 
 class Safeguards(Struct, frozen=True):
-    """The safeguards of one operation. `notes` and `warnings` are sentences for the plan; `routine`
-    has the sentences that apply to every move."""
+    """The safeguards of several migrations."""
 
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
     """The VMs that keep `on-fail=block`, as the operator has asked."""
     denied: tuple[str, ...] = ()
     """The VMs whose operations this login may not change."""
-    may_be_denied: bool = False
-    """Whether the plan has warned that the permissions are not known."""
+    doubt: str | None = None
+    """Why the permissions of this login are not known."""
     may_hold: bool = True
     """Whether this login may put the dependents into maintenance."""
     companions: tuple[Companions, ...] = ()
-    """The groups of VMs that migrate one after the other."""
-    tied: frozenset[str] = frozenset()
-    """All VMs that have a companion. No other move begins together with theirs."""
+    """The groups of VMs whose places depend on each other."""
+    moved: frozenset[str] = frozenset()
+    """The VMs that get a constraint. The others migrate as a side effect."""
     forecasts: tuple[Estimate, ...] = ()
-    total_s: float | None = None
-    """From the first move to the last arrival."""
-    notes: tuple[str, ...] = ()
-    routine: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
+
+    @property
+    def tied(self) -> frozenset[str]:
+        """All VMs that have a companion."""
+        return frozenset(vm for each in self.companions for vm in each.vms)
+
+    @property
+    def serialized(self) -> tuple[Companions, ...]:
+        """The companions that migrate one after the other."""
+        return tuple(each for each in self.companions if each.take_turns)
 
     @property
     def protected(self) -> tuple[str, ...]:
@@ -99,17 +95,31 @@ class Safeguards(Struct, frozen=True):
 
     def ahead_of(self, vm: str) -> tuple[str, ...]:
         """Return the companions that migrate before this VM."""
-        return next((c.vms[: c.vms.index(vm)] for c in self.companions if vm in c.vms), ())
+        return next((c.vms[: c.vms.index(vm)] for c in self.serialized if vm in c.vms), ())
 
     def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
         """Return the primaries that are probed again before these migrations, with their
         targets."""
-        names = {vm for each in self.companions for vm in each.primaries} & {*self.protected}
+        names = {vm for each in self.serialized for vm in each.primaries} & {*self.protected}
         targets: dict[str, str] = {}
         for each in actions:
             if each.kind is ActionKind.MIGRATE and each.resource in names and each.target:
                 targets.setdefault(each.resource, each.target)
         return [*targets.items()]
+
+    def updated(self, later: Safeguards) -> Safeguards:
+        """Return these safeguards with those of a later write, which win for its VMs."""
+        vms = {each.vm: each for each in (*self.vms, *later.vms)}
+        forecasts = {each.vm: each for each in (*self.forecasts, *later.forecasts)}
+        companions = [each for each in self.companions if later.tied.isdisjoint(each.vms)]
+        denied = [vm for vm in self.denied if later.of(vm) is None]
+        return replace(
+            later,
+            vms=tuple(vms.values()),
+            forecasts=tuple(forecasts.values()),
+            companions=(*companions, *later.companions),
+            denied=(*denied, *later.denied),
+        )
 
     def apply_to(self, cluster: Cluster) -> Cluster:
         """Return the cluster state with these safeguards in place, for judging risks."""
@@ -125,89 +135,78 @@ class Safeguards(Struct, frozen=True):
         )
 
 
-async def plan_safeguards(
+async def forecast_migrations(
     backend: Backend,
     journal: Journal,
     actions: Sequence[Action],
-    policy: MigrationPolicy = DEFAULT_POLICY,
-    permanent: Collection[str] = (),
+    terms: MigrationTerms,
+    known: Iterable[Estimate] = (),
     limit: int | None = None,
-    *,
+) -> tuple[Estimate, ...]:
+    """Return a forecast for each VM that needs safeguards because of these actions. The guests with
+    a `known` one are not measured again. `limit`: how many may leave a node at once, if not as
+    usual."""
+    live = [each for each in actions if each.resource not in terms.restarted]
+    forecasts = {each.vm: each for each in known}
+    new = [each for each in live if each.resource not in forecasts]
+    trips = _find_trips(backend.cluster, new)
+    if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
+        # libvirt's first answers may still be on their way.
+        trips = _find_trips(await backend.settled(), new)
+    if trips:
+        for each in await estimate_migrations(backend, journal, trips, terms.policy, limit):
+            forecasts[each.vm] = each
+    migrating = dict.fromkeys(each.resource for each in live if each.kind is ActionKind.MIGRATE)
+    return tuple(forecasts[vm] for vm in migrating if vm in forecasts)
+
+
+async def derive_safeguards(
+    backend: Backend,
+    terms: MigrationTerms,
+    forecasts: Sequence[Estimate],
     moved: Collection[str] = (),
 ) -> Safeguards:
-    """Return the safeguards for the live migrations among these actions. `permanent`: the VMs that
-    keep `on-fail=block`. `limit`: how many may leave a node at once, if not as usual. `moved`: the
-    VMs that get a constraint."""
+    """Return the safeguards that the VMs of these forecasts need in the cluster's present state.
+    `moved`: the VMs that get a constraint."""
     cluster = backend.cluster
-    trips = _find_trips(cluster, actions)
-    if not trips:
-        return Safeguards(permanent=tuple(permanent))
-    if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
-        cluster = await backend.settled()  # libvirt's first answers may still be on their way
-        trips = _find_trips(cluster, actions)
-    vms = [vm for vm, _ in trips]
-    forecasts, (denied, doubt), dependents, companions = await asyncio.gather(
-        estimate_migrations(backend, journal, trips, policy, limit),
+    forecast_of = {each.vm: each for each in forecasts}
+    vms = [*filter(None, map(cluster.vm, forecast_of))]
+    if not vms:
+        return Safeguards(permanent=terms.permanent)
+    names = [vm.id for vm in vms]
+    (denied, doubt), dependents, companions = await asyncio.gather(
         _ask_permissions(backend, vms),
-        find_dependents(backend, [vm.id for vm in vms]),
-        find_companions(backend, [vm.id for vm in vms], moved),
+        find_dependents(backend, names),
+        find_companions(backend, names, moved),
     )
-    permanent = tuple(permanent)
-    obstacles = {vm.id: why for vm in vms if (why := denied.get(vm.id) or _obstacle(cluster, vm))}
-    planned = []
-    for vm, forecast in zip(vms, forecasts, strict=True):
-        protect = (policy.protect or vm.id in permanent) and vm.id not in obstacles
-        pause_ms = pause_budget_ms(vm, policy)
+    derived = []
+    for vm in vms:
+        forecast = forecast_of[vm.id]
+        obstacle = denied.get(vm.id) or _obstacle(cluster, vm)
+        is_wanted = terms.policy.protect or vm.id in terms.permanent
         safeguard = Safeguard(
             vm.id,
-            pause_ms,
-            protect,
+            pause_budget_ms(vm, terms.policy),
+            protect=is_wanted and obstacle is None,
             dependents=dependents[vm.id],
             resident_bytes=forecast.resident_bytes,
             dirty_rate=forecast.dirty_rate_bytes_per_s,
+            obstacle=obstacle,
         )
-        if policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
+        if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
             safeguard = _fit(safeguard, vm, forecast)
-        planned.append(safeguard)
-    exposed = [vm.id for vm in vms if not _blocks_anyway(vm) and vm.id not in permanent]
-    at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
-    busy = [each for each in forecasts if each.is_busy]
-    blocking = with_on_fail_block(cluster, [each.vm for each in planned if each.protect])
-    alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)}
-    in_turns = await choose_turns(backend, companions, denied)
-    tied = frozenset(vm for each in companions for vm in each.vms)
+        derived.append(safeguard)
     holds = [commands.set_maintenance(name) for each in dependents.values() for name in each]
-    protection = tuple(_describe_protection(planned, exposed))
     return Safeguards(
-        vms=tuple(planned),
-        permanent=permanent,
+        vms=tuple(derived),
+        permanent=terms.permanent,
         denied=tuple(denied),
-        may_be_denied=doubt is not None,
+        doubt=doubt,
         may_hold=await _may_send(backend, holds),
-        companions=in_turns,
-        tied=tied,
-        forecasts=forecasts,
-        total_s=estimate_total_s(forecasts, alone | tied, limit or at_once(cluster)),
-        notes=(
-            *(estimate_text(each) for each in forecasts if not (forecasts[1:] or each.option)),
-            *_describe_tuning(planned),
-            *(protection if permanent else ()),
-        ),
-        routine=(*(() if permanent else protection), _describe_steering(planned, obstacles)),
-        warnings=(
-            *([busy_text(busy)] if busy else ()),
-            *(estimate_text(each) for each in forecasts if each.option),
-            *(
-                f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
-                for why, names in _group(at_risk)
-            ),
-            *([f"{doubt}. {_IF_DENIED}"] if doubt and exposed else ()),
-            *(text for c in companions for text in describe_risks(c, take_turns=c in in_turns)),
-        ),
+        companions=await choose_turns(backend, companions, denied),
+        moved=frozenset(moved),
+        forecasts=tuple(forecasts),
     )
-
-
-_IF_DENIED = "If they forbid on-fail=block, a failed migration may restart the guest"
 
 
 async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
@@ -217,18 +216,15 @@ async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
     return await _ask_permissions(backend, vms) == ({}, None)
 
 
-def _blocks_anyway(vm: VM) -> bool:
-    return vm.blocks_on_failure and not vm.settings.blocks_for_now
-
-
 async def choose_turns(
-    backend: Backend, companions: Iterable[Companions], denied: Collection[str]
+    backend: Backend, companions: Sequence[Companions], denied: Collection[str]
 ) -> tuple[Companions, ...]:
-    """Return the companions whose migrations this login may serialize. `denied`: the VMs on which
-    the login may write no record."""
-    chosen = tuple(each for each in companions if {*each.vms}.isdisjoint(denied))
+    """Let the companions take turns, where this login may serialize their migrations. `denied`: the
+    VMs on which the login may write no record."""
+    chosen = [each for each in companions if {*each.vms}.isdisjoint(denied)]
     edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
-    return chosen if await _may_send(backend, edits) else ()
+    may_serialize = await _may_send(backend, edits)
+    return tuple(replace(each, take_turns=may_serialize and each in chosen) for each in companions)
 
 
 async def _may_send(backend: Backend, edits: Sequence[Command]) -> bool:
@@ -299,7 +295,7 @@ async def choose_safeguards(
         held = await predict_side_effects(backend, (*holds, *edits), at_once=True)
         if {action.what for action in held} != {action.what for action in actions}:
             holds = ()
-    turns = list_turns(safeguards.companions, migrating)
+    turns = list_turns(safeguards.serialized, migrating)
     return (*overrides, *turns, *holds)
 
 
@@ -379,43 +375,3 @@ def _override(vm: VM, safeguard: Safeguard) -> Command | None:
         timeout_s=safeguard.timeout_s,
         parameters=parameters,
     )
-
-
-def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
-    for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
-        if text:
-            yield f"for this move only, vmferry gives {names} {text}"
-
-
-def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
-    if protected := [each.vm for each in planned if each.protect]:
-        how_long = " for this move" if {*protected} & {*exposed} else ""
-        yield (
-            f"protected by on-fail=block{how_long}, so if a migration fails, the guest keeps "
-            "running where it is and vmferry clears the failure"
-            + (f" ({some_of(protected)})" if len(protected) < len(planned) else "")
-        )
-
-
-def _describe_steering(planned: Sequence[Safeguard], obstacles: Mapping[str, str]) -> str:
-    budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
-    limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
-    abort = (
-        "; a migration that cannot finish is aborted in time"
-        if len(obstacles) < len(planned)
-        else ""
-    )
-    return f"vmferry may raise the allowed downtime to {limits}{abort}"
-
-
-def _tuning_text(safeguard: Safeguard) -> str:
-    timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
-    return " and ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
-
-
-def _group(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield each distinct text with the names of its VMs."""
-    groups: dict[str, list[str]] = defaultdict(list)
-    for vm, text in texts.items():
-        groups[text].append(vm)
-    return ((text, some_of(vms)) for text, vms in groups.items())

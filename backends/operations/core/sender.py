@@ -46,7 +46,6 @@ _WRITES_PER_CHECK = 6
 """How often a write is made for a new epoch before the answers of the nodes count as too old."""
 _AGAIN_AFTER_S = 1.0
 """The cluster state may not show yet that the node which took the command is lost."""
-_NO_SAFEGUARDS = Safeguards()
 
 
 class Sender(Waiter, frozen=True):
@@ -55,7 +54,6 @@ class Sender(Waiter, frozen=True):
     journal: Journal
     report: ProgressCallback
     life: SignOfLife
-    safeguards: Safeguards = _NO_SAFEGUARDS
     entries: tuple[JournalEntry, ...] = ()
     subject: str = ""
     """The VM that its reports are about, if not that of its entry."""
@@ -77,6 +75,7 @@ class Sender(Waiter, frozen=True):
         may_write: Callable[[Cluster], bool],
         wanted: Sequence[Command],
         guards: Sequence[Command],
+        safeguards: Safeguards,
         taken_back: Sequence[Record],
         stage: Stage,
     ) -> bool:
@@ -89,7 +88,9 @@ class Sender(Waiter, frozen=True):
             if not is_valid or baseline.cib is tried or not may_write(self.cluster):
                 break
             with suppress(Outdated):
-                await self._write(tried := baseline.cib, wanted, guards, taken_back, stage)
+                await self._write(
+                    tried := baseline.cib, wanted, guards, safeguards, taken_back, stage
+                )
                 return True
             await self.backend.wait_for_answer()
             await self.backend.refresh()
@@ -100,6 +101,7 @@ class Sender(Waiter, frozen=True):
         cib: bytes,
         wanted: Sequence[Command],
         guards: Sequence[Command],
+        safeguards: Safeguards,
         taken_back: Sequence[Record],
         stage: Stage,
     ) -> None:
@@ -113,7 +115,7 @@ class Sender(Waiter, frozen=True):
             cib: bytes, parts: Sequence[Command] = all_edits
         ) -> tuple[Command | None, int]:
             editor = Editor(cib, self.life.owner)
-            patch = editor.write(parts, taken_back, self.safeguards.denied, followed_by=rest)
+            patch = editor.write(parts, taken_back, safeguards.denied, followed_by=rest)
             return patch, editor.epoch
 
         patch, epoch = await run_in_thread(make_patch, cib)
@@ -137,7 +139,7 @@ class Sender(Waiter, frozen=True):
                     raise Outdated(error.what) from error
             except NotPermitted as error:
                 is_one = any(each.edit and each.edit.write for each in wanted)
-                if (guards and not self.safeguards.may_be_denied) or not wanted or is_one:
+                if (guards and safeguards.doubt is None) or not wanted or is_one:
                     raise
                 if guards:
                     self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")

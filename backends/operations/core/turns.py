@@ -34,6 +34,8 @@ class Companions(Struct, frozen=True):
     """The VMs that still migrate at the same time as another companion."""
     losses: tuple[tuple[str, str], ...] = ()
     """Pairs of VMs: if the first is blocked, the second stops. A migrating VM cannot be held."""
+    take_turns: bool = False
+    """Whether their migrations are serialized."""
 
 
 async def find_companions(
@@ -111,8 +113,8 @@ def list_turns(companions: Iterable[Companions], migrating: Collection[str]) -> 
             yield commands.take_turns(turns)
 
 
-def describe_risks(companions: Companions, *, take_turns: bool) -> Iterator[str]:
-    if parallel := companions.parallel if take_turns else companions.vms:
+def describe_risks(companions: Companions) -> Iterator[str]:
+    if parallel := companions.parallel if companions.take_turns else companions.vms:
         yield (
             f"{all_of(parallel)} migrate together: if one copy fails, Pacemaker may restart the "
             "guest of another before vmferry can guard it"

@@ -60,7 +60,7 @@ def list_writes(
         yield from filter(None, [editor.write(edits, taken_back, safeguards.denied, then)])
 
     def guard(migrating: Sequence[str]) -> tuple[Command, ...]:
-        turns = list_turns(safeguards.companions, migrating)
+        turns = list_turns(safeguards.serialized, migrating)
         holds = list_holds(cluster, safeguards, migrating, {*acting, *migrating})
         return (*list_overrides(cluster, safeguards, migrating), *turns, *holds)
 

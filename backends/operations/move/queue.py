@@ -24,6 +24,7 @@ from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.run import Run
+from backends.operations.core.safeguards import Safeguards, derive_safeguards
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -327,6 +328,10 @@ class MoveQueue:
         """The plans of the moves that begin now, from the first on. Raises the reason if the first
         cannot begin."""
         plans: list[Plan] = []
+        expected = Safeguards()
+        if len(items) > 1:  # Only protected VMs without companions share a write.
+            moved = [item.vm for item in self._state.items]
+            expected = await derive_safeguards(self._backend, run.terms, run.forecasts, moved)
         for item in items:
             try:
                 if not self._is_due(item):
@@ -337,8 +342,8 @@ class MoveQueue:
                 if plans:
                     break  # it is tried again when these have arrived
                 raise
-            vm = require_vm(run.safeguards.apply_to(run.cluster), item.vm)
-            alone = plan.reboots or needs_own_batch(vm) or vm.id in run.safeguards.tied
+            vm = require_vm(expected.apply_to(run.cluster), item.vm)
+            alone = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
             alone = alone or item.move.waits_for_room
             if plans and (alone or plan.keep != plans[0].keep):
                 break

@@ -230,7 +230,7 @@ class _Shutdown:
         run, depth = self._run, self._options.depth
         if run.cluster.stale_pacemaker() is None:
             await run.require_permission(self._commands)
-        async with supervise(run, run.safeguards):
+        async with supervise(run):
             with journaled(run, _KIND) as part:
                 survey = await self._stop_resources(part)
         result = (

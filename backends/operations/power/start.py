@@ -15,9 +15,10 @@ from backends.analysis.hosts import why_start_fails
 from backends.backend import Backend
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.consent import MigrationTerms
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.overview import Fate, Row
-from backends.model.plan import ActionKind, Command
+from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
 from backends.model.text import all_of, some_of, span_text, with_reason
@@ -28,7 +29,6 @@ from backends.operations.core.losses import find_losses, require_accepted
 from backends.operations.core.overview import fit_rows
 from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.run import Check, Run
-from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.sizes import read_sizes
 from backends.operations.core.steps import Stage, is_calm, settled
@@ -388,12 +388,12 @@ class _Start:
     ) -> None:
         """Send a write, with safeguards for any migration that it causes. `checked`: the VMs whose
         data `check` examines."""
-        run, policy = replace(self._run, unchecked=checked), self._proposal.context.policy
-        if not (planned := write(run.cluster)):
+        # The plan was made while the cluster was down, and could not know of any migration.
+        run = replace(
+            self._run, unchecked=checked, terms=MigrationTerms(self._proposal.context.policy)
+        )
+        if not write(run.cluster):
             return
         await self._backend.wait_for_answer()
-        actions = await predict_side_effects(self._backend, planned)
-        moves = [each for each in actions if each.kind is ActionKind.MIGRATE]
-        safeguards = await plan_safeguards(self._backend, run.journal, moves, policy)
-        async with supervise(run, safeguards) as supervised:
-            await supervised.change(write, Stage.CHANGING, check=check)
+        async with supervise(run):
+            await run.change(write, Stage.CHANGING, check=check)

@@ -23,7 +23,7 @@ from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
 from backends.model import commands
 from backends.model.change import Change, ChangeKind
-from backends.model.effects import moved_by
+from backends.model.consent import MigrationTerms
 from backends.model.errors import (
     Refused,
     TimedOut,
@@ -40,7 +40,7 @@ from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.core.safeguards import derive_safeguards, forecast_migrations
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
@@ -148,7 +148,11 @@ async def continue_rolling_reboot(
     if accepted or run.losses:
         entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted), losses=tuple(run.losses))
     losses = (*entry.intent.losses, *(each for note in entry.notes for each in note.losses))
-    run = replace(run, losses=losses, losses_checked_at=None)  # its plan covers only one turn
+    # The present plan covers only one turn, so the consent to the first plan still counts.
+    risks = entry.intent.terms.risks if entry.intent.terms else None
+    if risks is not None:
+        risks += run.terms.risks or ()
+    run = replace(run, losses=losses, terms=replace(run.terms, risks=risks))
     await _Round(run, on_queue, policy, own_node).run()
 
 
@@ -182,7 +186,6 @@ class _Round:
         self, run: Run, on_queue: OnQueue, policy: MigrationPolicy, own_node: str | None
     ) -> None:
         self._own_node = own_node
-        self._run = run
         self._backend = run.backend
         self._journal = run.journal
         self._entry = run.entry
@@ -190,11 +193,12 @@ class _Round:
         self._on_queue = on_queue
         self._reboot = reboot_of(run.entry)
         confirmed = self._reboot.policy
-        self._policy = MigrationPolicy(
+        policy = MigrationPolicy(
             self._reboot.protect or (confirmed.protect and policy.protect),
             policy.max_pause_ms or confirmed.max_pause_ms,
             confirmed.tune and policy.tune,
         )
+        self._run = replace(run, terms=MigrationTerms(policy, risks=run.terms.risks), forecasts=())
 
     async def run(self) -> None:
         node: str | None = None
@@ -319,12 +323,13 @@ class _Round:
         targets = {move.vm: move.node for move in plan.moves}
         moves = [commands.moves(targets)] if targets else []
         async with self._supervise([*moves, commands.standby(node, on=True)]) as run:
+            expected = await derive_safeguards(backend, run.terms, run.forecasts)
             evacuation = Evacuation(
                 run,
                 plan,
                 WAY,
                 allow_reboot=True,
-                advised=partial(adjust_verdict, run.safeguards.apply_to(run.cluster), report=found),
+                advised=partial(adjust_verdict, expected.apply_to(run.cluster), report=found),
                 before_standby=partial(require_in_service, backend, node, self._reboot),
             )
             if evacuation.queue is not None:
@@ -335,13 +340,12 @@ class _Round:
 
     @asynccontextmanager
     async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:
-        """Each step has safeguards of its own: a forecast does not hold for hours."""
+        """Supervise one step, and measure its guests together: no forecast holds for hours."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
-        safeguards = await plan_safeguards(
-            backend, journal, actions, self._policy, moved=moved_by(planned)
-        )
-        async with supervise(self._run, safeguards) as run:
+        forecasts = await forecast_migrations(backend, journal, actions, self._run.terms)
+        run = replace(self._run, forecasts=forecasts)
+        async with supervise(run):
             yield run
 
     async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:

@@ -18,6 +18,8 @@ from backends.backend import Backend
 from backends.model.cluster import LOST, VM, CibVersion, Cluster, Phase
 from backends.model.errors import VmferryError
 from backends.model.plan import ActionKind
+from backends.operations.core.bystanders import find_dependents
+from backends.operations.core.safeguards import Safeguards
 
 ANSWERS_WITHIN_S = 10.0
 _GOING_ON = (Phase.COPYING, Phase.SWITCHING, Phase.STOPPING)
@@ -188,6 +190,32 @@ class EndangeredCopies:
         if is_over and cluster.stale_pacemaker() is None:
             return frozenset(vm for vm, _ in _copied(cluster, vms))
         return _list_suspects(cluster, vms)
+
+
+class NewDependents:
+    """Finds protected copies on whose VM another guest has come to depend since they began. That
+    guest has no hold, so a failure of the copy would stop it."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._asked: object = None
+
+    async def find(self, safeguards: Safeguards) -> frozenset[str]:
+        """Return the VMs whose copies need a guard. Call it with each new state."""
+        cluster = self._backend.cluster
+        copied = sorted(vm for vm, _ in _copied(cluster, safeguards.protected))
+        question = cluster.version and cluster.version.epoch, copied
+        if not copied or question == self._asked:
+            return frozenset()
+        self._asked = question
+        dependents = await find_dependents(self._backend, copied)
+        running = {vm.id for vm in cluster.vms if vm.nodes and not vm.maintenance}
+        exposed = set()
+        for safeguard in filter(None, map(safeguards.of, copied)):
+            new = {*dependents[safeguard.vm]} - {*safeguard.dependents}
+            if new & running:
+                exposed.add(safeguard.vm)
+        return frozenset(exposed)
 
 
 def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:

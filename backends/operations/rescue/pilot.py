@@ -60,7 +60,6 @@ class Pilot:
         self.setbacks: list[Setback] = []
         """The failures that no claim has received."""
         self._replicas = replicas
-        self._safeguard = run.safeguards.of(vm.id)
         self._claimant: tuple[Run, asyncio.Future[Outcome]] | None = None
         self._outcome = Outcome(vm.id, MoveOutcome.UNDERWAY)
         self._source, self._calls = vm.node, calls(vm)
@@ -69,6 +68,10 @@ class Pilot:
         self._aborted: tuple[str | None, VmferryError] | None = None
         self._status: object = None
         self._quiet_since = time.monotonic()
+
+    @property
+    def _safeguard(self) -> Safeguard | None:
+        return self.run.safeguards.of(self.vm)
 
     # Claims
 

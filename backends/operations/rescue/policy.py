@@ -72,7 +72,7 @@ class Situation(Struct, frozen=True, kw_only=True):
     cluster: Cluster
     vm: VM
     safeguard: Safeguard | None = None
-    """`None` for a migration that the plan has not foreseen."""
+    """`None` for a migration that somebody else has begun, or whose guest may be restarted."""
     claim: Claim | None = None
     copy: Copy | None = None
     hazard: MoveOutcome | None = None

@@ -1,4 +1,4 @@
-"""Begin and end the supervision of an operation, which has a journal entry of its own.
+"""Begin and end the supervision of an operation. Its first migration gives it a journal entry.
 
 In between, the `Supervisor` steers each copy. At the end, the VMs that are blocked are recovered,
 and the records that are left are reverted.
@@ -12,19 +12,19 @@ from contextlib import aclosing, asynccontextmanager
 
 from backends.aio.limits import stretch
 from backends.analysis.health.leftovers import advise_on_unreadable
-from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
-from backends.journal.intents import Evacuee, SupervisionIntent
+from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import Cluster
+from backends.model.consent import DEFAULT_TERMS, MigrationTerms
 from backends.model.errors import VmferryError, WorkflowFailed
-from backends.model.migration import DEFAULT_MAX_PAUSE_MS
+from backends.model.migration import DEFAULT_MAX_PAUSE_MS, MigrationPolicy
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
 from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.outcome import Setback, conclude, note_setbacks
 from backends.operations.core.protection import needs_block, protections
-from backends.operations.core.run import Run
+from backends.operations.core.run import Run, Supervision
 from backends.operations.core.safeguards import Safeguard, Safeguards, choose_turns
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
@@ -45,32 +45,12 @@ BEGINS_WITHIN_S = 30.0
 """A migration that the scheduler wants, but an idle cluster has not begun by then, will not."""
 _ROUNDS = 4
 """A recovery, or the end of a hold, may cause further migrations."""
-
-
-@asynccontextmanager
-async def supervise(run: Run, safeguards: Safeguards) -> AsyncIterator[Run]:
-    """Run an operation within this context. Raises `WorkflowFailed` if a migration has failed.
-
-    If it is cancelled, its records stay until any vmferry takes them back.
-    """
-    run = replace(run, safeguards=safeguards)
-    if not safeguards.vms:
-        async with _steer(run):
-            yield run
-        return
-    protected = (require_vm(run.cluster, name) for name in safeguards.protected)
-    intent = SupervisionIntent(
-        protected=tuple(Evacuee(vm.id, None, False, calls(vm)) for vm in protected),
-        pauses_ms={each.vm: each.max_pause_ms for each in safeguards.vms},
-    )
-    with run.begin(intent) as supervision:
-        async with _steer(supervision):
-            yield run
+_NONE = Safeguards()
 
 
 async def protect_permanently(run: Run) -> None:
     """Set `on-fail=block` where the operator has asked to keep it. This restarts nothing."""
-    if vms := run.safeguards.permanent:
+    if vms := run.terms.permanent:
         await run.require_permission(protections([require_vm(run.cluster, vm) for vm in vms]))
         await run.change(
             lambda cluster: protections([require_vm(cluster, vm) for vm in vms]), Stage.PREPARING
@@ -82,14 +62,22 @@ async def supervise_again(run: Run) -> AsyncIterator[Run]:
     """Supervise an interrupted operation with the safeguards that its journal has recorded."""
     own = run.entry.intent
     if isinstance(own, SupervisionIntent):
-        yield replace(run, safeguards=await _recall(run, own))
+        yield replace(run, terms=own.terms or _infer_terms(own))
         return
     found = (each for _, each in run.journal.unfinished(run.cluster) if each.run == own.run)
     intent = next((each for each in found if isinstance(each, SupervisionIntent)), None)
-    if intent is not None:
-        run = replace(run, safeguards=await _recall(run, intent))
-    async with _steer(run, winds_up=intent is None or own.run is None):
+    run = replace(run, terms=own.terms or _infer_terms(intent))
+    recalled = _NONE if intent is None else await _recall(run, intent)
+    async with supervise(run, recalled, winds_up=intent is None or own.run is None):
         yield run
+
+
+def _infer_terms(intent: SupervisionIntent | None) -> MigrationTerms:
+    """Return the terms of an earlier release's operation, which has recorded only their effect."""
+    if intent is None:
+        return DEFAULT_TERMS
+    max_pause_ms = min(intent.pauses_ms.values(), default=None)
+    return MigrationTerms(MigrationPolicy(bool(intent.protected), max_pause_ms, tune=False))
 
 
 async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
@@ -107,9 +95,16 @@ async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
 
 
 @asynccontextmanager
-async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
+async def supervise(
+    run: Run, recalled: Safeguards = _NONE, *, winds_up: bool = True
+) -> AsyncIterator[None]:
+    """Run an operation within this context. Raises `WorkflowFailed` if a migration has failed.
+
+    If it is cancelled, its records stay until any vmferry takes them back. `recalled`: the
+    safeguards that an interrupted run has set.
+    """
     setbacks: list[Setback] = []
-    with run.supervisor.steering(run):
+    with run.supervisor.steering(run, recalled):
         try:
             yield
         except VmferryError as error:
@@ -118,8 +113,8 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         known = run.supervisor.list_setbacks()
         try:
             await run.supervisor.wait_for_rescues()
-            if winds_up and (run.safeguards.vms or run.records or _is_supervision(run)):
-                await _wind_up(run)
+            if winds_up and (run.safeguards.vms or run.records or has_supervision_entry(run)):
+                await _wind_up(run.supervisor)
         except VmferryError as error:
             left += note_setbacks(error, run.cluster)
         if (steered := run.supervisor.list_setbacks()) and steered != known:
@@ -128,20 +123,24 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         raise conclude(setbacks, run.cluster)
 
 
-def _is_supervision(run: Run) -> bool:
+def has_supervision_entry(run: Run) -> bool:
     return any(isinstance(entry.intent, SupervisionIntent) for entry in run.entries)
 
 
-async def _wind_up(run: Run) -> None:
+async def _wind_up(supervisor: Supervision) -> None:
     """Wait for the last migration, recover what is blocked, and revert the records. Raises
     `WorkflowFailed` if any of them stays."""
-    if not _is_supervision(run):
-        run = replace(run, entries=())  # its entry has been closed
-    vms = {each.vm for each in run.safeguards.vms}
+    vms: set[str] = set()
     for _ in range(_ROUNDS):
+        run = _find_part(supervisor)
+        vms.update(each.vm for each in supervisor.safeguards.vms)
         vms.update(each.resource for each in run.records)
         await _wait_for_migrations(run.backend, vms)
-        rescue = run.supervisor.recover_blocked if run.entries else run.supervisor.wait_for_rescues
+        if _is_rescued_by_colleague(run):  # The protection can only be reverted after that.
+            await run.until(
+                lambda _: not _is_rescued_by_colleague(supervisor.run), within_s=STUCK_AFTER_S
+            )
+        rescue = supervisor.recover_blocked if run.entries else supervisor.wait_for_rescues
         if not await rescue() and not await _take_back(run):
             break
     await _take_back(run)
@@ -157,8 +156,22 @@ async def _wind_up(run: Run) -> None:
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
         raise WorkflowFailed(what, fix=fix)
+    run = _find_part(supervisor)
     if run.entries and not any(needs_block(run.cluster, each.cause) for each in _old_records(run)):
         run.entry.close("taken back")
+
+
+def _is_rescued_by_colleague(run: Run) -> bool:
+    """Return whether another running operation guards a VM on which this one has a record."""
+    own = {each.resource for each in run.records}
+    guards = (r for r in run.cluster.records if r.maintenance and r.cause == r.resource)
+    return any(r.resource in own and r.run != run.life.run and not r.is_abandoned for r in guards)
+
+
+def _find_part(supervisor: Supervision) -> Run:
+    """Return the run with the entry of the supervision, if any. Other entries have been closed."""
+    run = supervisor.run
+    return run if has_supervision_entry(run) else replace(run, entries=())
 
 
 def _is_safeguard_left(record: Record) -> bool:
@@ -217,8 +230,8 @@ def _old_records(run: Run) -> list[Record]:
     )
 
 
-async def _finish(run: Run, _: SupervisionIntent) -> None:
-    async with _steer(run):
+async def _finish(run: Run, intent: SupervisionIntent) -> None:
+    async with supervise(run, await _recall(run, intent)):
         pass
     run.say(Stage.DONE, "the settings for the migrations have been reverted")
 

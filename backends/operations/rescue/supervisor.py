@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
-from contextlib import aclosing, asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
 
 from backends.aio.race import cancel
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.moves.progress import progress_text
+from backends.analysis.op_history import calls
 from backends.analysis.states import standing_text
 from backends.backend import Backend, ticking
+from backends.journal.intents import Evacuee, SupervisionIntent
 from backends.journal.store import Journal
 from backends.model.cluster import VM, Cluster, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
@@ -23,6 +25,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.outcome import Claim, Outcome, Setback
 from backends.operations.core.run import Run, start_run
+from backends.operations.core.safeguards import Safeguard, Safeguards
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -31,11 +34,12 @@ from backends.operations.core.steps import (
     is_busy,
     require_vm,
 )
-from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
+from backends.operations.rescue.hazards import EndangeredCopies, NewDependents, UntrackedCopies
 from backends.operations.rescue.pilot import Pilot, Work
 from backends.operations.rescue.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
 from backends.operations.rescue.recovery import blocking_migration
 from backends.operations.rescue.replicas import ReplicaWatch
+from backends.operations.rescue.supervision import has_supervision_entry
 
 REPORTS_EVERY_S = 30.0
 """After this long without a report, the operator is told what Pacemaker is doing."""
@@ -72,12 +76,15 @@ class Supervisor:
     def __init__(self, run: Run) -> None:
         self.run = replace(run, supervision=self, report=self._report)
         self._tell, self._reported_at = run.report, time.monotonic()
+        self.safeguards = Safeguards()
+        self._entries = ExitStack()
         self._pilots: dict[str, Pilot] = {}
         self._observers: list[Callable[[Cluster], None]] = []
         self._workers: dict[asyncio.Task[None], tuple[Pilot, Step]] = {}
         self._rests_until: dict[tuple[str, Step], float] = {}
         self._said: dict[tuple[str, Step | None], Progress] = {}
         self._untracked, self._endangered = UntrackedCopies(), EndangeredCopies(run.backend)
+        self._dependents = NewDependents(run.backend)
         self._replicas, self._silence = ReplicaWatch(run.backend), Silence()
         self._question: asyncio.Task[None] | None = None
         self._crash: BaseException | None = None
@@ -87,14 +94,35 @@ class Supervisor:
     # For the parts of the operation
 
     @contextmanager
-    def steering(self, run: Run) -> Iterator[None]:
-        outer = self.run, self._pilots
-        self.run, self._pilots = run, {}
-        self.watch(each.vm for each in run.safeguards.vms)
+    def steering(self, run: Run, recalled: Safeguards) -> Iterator[None]:
+        outer = self.run, self.safeguards, self._pilots, self._entries
+        self.run, self.safeguards, self._pilots = run, recalled, {}
         try:
-            yield
+            with ExitStack() as self._entries:
+                self.watch(each.vm for each in recalled.vms)
+                yield
         finally:
-            self.run, self._pilots = outer
+            self.run, self.safeguards, self._pilots, self._entries = outer
+
+    def add_safeguards(self, safeguards: Safeguards) -> None:
+        known = {(each.vm, each.protect) for each in self.safeguards.vms}
+        if new := [each for each in safeguards.vms if (each.vm, each.protect) not in known]:
+            self._journal(new)
+        self.safeguards = self.safeguards.updated(safeguards)
+
+    def _journal(self, safeguards: Sequence[Safeguard]) -> None:
+        """Record which migrations a later run has to steer and recover, if this one is killed."""
+        vms = [require_vm(self.run.cluster, each.vm) for each in safeguards if each.protect]
+        protected = tuple(Evacuee(vm.id, None, False, calls(vm)) for vm in vms)
+        pauses_ms = {each.vm: each.max_pause_ms for each in safeguards}
+        if has_supervision_entry(self.run):
+            text, pauses = f"supervising {some_of([*pauses_ms])}", tuple(pauses_ms.items())
+            self.run.entry.note(Stage.PREPARING, text, protected=protected, pauses_ms=pauses)
+            return
+        intent = SupervisionIntent(protected=protected, pauses_ms=pauses_ms)
+        self.run = self._entries.enter_context(self.run.begin(intent))
+        for pilot in self._pilots.values():
+            pilot.run = self.run.about(pilot.vm)
 
     @contextmanager
     def observing(self, observer: Callable[[Cluster], None]) -> Iterator[None]:
@@ -151,6 +179,7 @@ class Supervisor:
         """Cancel the loop and its workers. Migrations go on in the cluster."""
         self._is_stopped = True
         await cancel(self._loop, *self._workers, *filter(None, [self._question]))
+        self._entries.close()
 
     # The loop
 
@@ -176,7 +205,7 @@ class Supervisor:
                 pilot.answer(WorkflowFailed(f"{pilot.vm} is no longer in the configuration"))
                 continue
             if pilot.claim is not None and RESCUES.isdisjoint(self._list_running(pilot)):
-                ahead = pilot.run.safeguards.ahead_of(vm.id)
+                ahead = self.safeguards.ahead_of(vm.id)
                 self._report_news(pilot, None, _describe(cluster, vm, pilot.claim.target, ahead))
             if cluster.stale_pacemaker() is not None:
                 pilot.observe(cluster, vm)
@@ -199,9 +228,12 @@ class Supervisor:
     def _ask_scheduler(self) -> None:
         async def ask() -> None:
             asked = None
-            while asked is not (asked := self.run.cluster) and not asked.stale_pacemaker():
+            while asked is not self.run.cluster and not self.run.cluster.stale_pacemaker():
+                asked = self.run.cluster
                 if endangered := await self._endangered.find([*self._pilots]):
                     self._decide(endangered)
+                if exposed := await self._dependents.find(self.safeguards):
+                    self._decide(exposed)
 
         if self._pilots and (self._question is None or self._question.done()):
             self._question = self._start(ask())

@@ -104,7 +104,7 @@ async def test_a_move_sends_what_was_shown_and_its_result_gives_the_next_plan_a_
     sent = written_as_planned(scene.backend)
     assert sent == [*map(str, scene.proposal.commands)]
     assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
-    assert shown.forecasts[0].expected_s is None and "to copy" in shown.notes[0]
+    assert shown.forecasts[0].expected_s is None and "to copy" in scene.proposal.outlook.notes[0]
     back = await planned_move(scene.backend, VM, SOURCE, scene.journal)
     [forecast] = back.safeguards.forecasts
     assert forecast.expected_s == pytest.approx(arrival.result.duration_s, rel=0.05)
@@ -138,7 +138,8 @@ async def test_without_protection_a_failure_restarts_the_guest(scene):
 async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
     none = dict.fromkeys(("migrate_to_timeout_s", "migrate_from_timeout_s", "stop_timeout_s"))
     await scene.given(memory_bytes=2500 * MiB, **none)
-    assert "a timeout of 120 s" in " ".join((await scene.plan()).notes)
+    await scene.plan()
+    assert "a timeout of 120 s" in " ".join(scene.proposal.forecast)
     assert (await scene.run())[-1].result.duration_s > 20
     await scene.check(TARGET)
 
@@ -154,8 +155,8 @@ async def test_permanent_protection_stays_and_the_tuning_goes(scene):
 async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
     await scene.given(parameters={"migrate_options": "--abort-on-error"})
     scene.get_busy(300)
-    shown = await scene.plan()
-    assert "will not finish" in shown.warnings[0]
+    await scene.plan()
+    assert "will not finish" in scene.proposal.outlook.warnings[0]
     assert "--abort-on-error --auto-converge" in " ".join(map(str, scene.proposal.commands))
     copies = [each.migration for each in await scene.run() if each.migration]
     assert any(each.throttle_percent for each in copies)
@@ -241,7 +242,8 @@ async def test_a_move_that_cannot_be_protected_says_so_and_works(scene, obstacle
     else:
         await scene.backend.writer.send(commands.set_option(obstacle, "false"))
     await scene.given()
-    [warning] = (await scene.plan()).warnings
+    await scene.plan()
+    [warning] = scene.proposal.outlook.warnings
     assert obstacle in warning and "may restart the guest" in warning
     await scene.run()
     assert not any("on-fail" in each for each in written(scene.backend))

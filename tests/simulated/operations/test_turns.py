@@ -113,8 +113,8 @@ async def test_the_abort_of_either_copy_ends_the_move(backend, journal, tmp_path
     moving = asyncio.create_task(carry_out(move, backend, moved, "bravo", journal))
     await until(lambda: getattr(backend.cluster.migration(aborted), "percent", 0), "the copy")
     await carry_out(rescue, backend, aborted, RescueMode.ABORT, Journal(tmp_path / "colleague"))
-    has_arrived = (moved, aborted) == ("dns1", "web1")
-    await (moving if has_arrived else failure_of(moving))
+    await failure_of(moving)
+    assert not backend.cluster.records
     assert [found(backend, vm).nodes for vm in PAIR] == [("alpha",)] * 2
 
 
