@@ -30,8 +30,9 @@ DOMAINS = "domains"
 QUIET_VIRSH = ("virsh", "-q", "-c", "qemu:///system")
 _DUMP_ALL = r"""
 names=$(virsh -q -c qemu:///system list --name) || exit
-words=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/dumpxml '&';/p")
-if [ -n "$words" ]; then virsh -q -c qemu:///system "$words"; fi
+printf '%s\n' "$names" | while IFS= read -r name; do
+  [ -z "$name" ] || virsh -q -c qemu:///system dumpxml --domain "$name"
+done
 """
 """For a node on which the name of a VM's domain is not known yet."""
 MIGRATABLE = "migratable XML"
@@ -61,7 +62,8 @@ def domain_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def migratable_probe(guests: Iterable[Domain]) -> Probe:
     """Ask for the XML that a migration sends: it lacks what this host has filled in."""
-    words = " ".join(f"dumpxml --migratable '{g.name}';" for g in guests if "'" not in g.name)
+    calls = (("dumpxml", "--migratable", "--domain", guest.name) for guest in guests)
+    words = "; ".join(map(shlex.join, calls))
     return Probe(
         MIGRATABLE, f"virsh -q -c qemu:///system {shlex.quote(words)} | {_WITHOUT_SECRETS}"
     )

@@ -5,12 +5,18 @@ Only the checks of a guest's state and data run, and only on the nodes involved.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Iterator, Mapping
+
+from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
+from backends.doctor import restarts
 from backends.doctor.check import Check, ProbeSource
+from backends.doctor.checks.guest import drift, next_start
 from backends.doctor.context import CheckContext
+from backends.doctor.evidence import log_probe
 from backends.doctor.examine import CpuMeter, judge, probe_nodes
 from backends.doctor.probes import DOMAINS, USER, domain, domain_probes
 from backends.doctor.registry import CHECKS
@@ -23,20 +29,48 @@ from backends.model.text import with_reason
 
 _LIMIT_S = 3
 """Seconds for each probe. A guest is often stopped because its storage hangs."""
+_OTHER_LOGS_S = 1.5
 _CHECKS = tuple(
     check
     for check in CHECKS
-    if check.unanswered.stop is Stop.UNKNOWN or check.unanswered.start is Start.UNKNOWN_DATA
+    if check.unanswered.stop is Stop.UNKNOWN
+    or check.unanswered.start is Start.UNKNOWN_DATA
+    or check is next_start.CHECK
 )
 _USER = Check(Topic.NODE, "answers", lambda _: (), lambda _context, _node: (USER,))
 
 
-async def check_stops(backend: Backend, vms: Collection[str], targets: Collection[str]) -> Report:
-    """Examine running guests that stop, and may start again on `targets`. Raises what
-    `Backend.configuration` raises."""
+class PlannedStart(Struct, frozen=True):
+    """The start for which a guest is stopped."""
+
+    vm: str
+    node: str
+    is_ready: bool = True
+    """Whether Pacemaker starts nothing else on the node first, such as a mount."""
+
+
+async def check_stops(
+    backend: Backend,
+    vms: Collection[str],
+    targets: Collection[str],
+    starts: Collection[PlannedStart] = (),
+) -> Report:
+    """Examine running guests that stop, and may start again on `targets`. Also find those of the
+    `starts` that are sure to fail. Raises what `Backend.configuration` raises."""
     running = tuple(vm for vm in backend.cluster.vms if vm.id in vms)
-    context, report = await _examine(backend, running, targets, domain_probes)
-    return replace(report, findings=(*_report_undescribed(context), *report.findings))
+    nodes = {*targets, *(each.node for each in starts)}
+    more = (restarts.PROBES,) if starts else ()
+    context, report = await _examine(backend, running, nodes, domain_probes, more)
+    failing = {}
+    for start in starts:
+        if (vm := context.cluster.vm(start.vm)) is None:
+            continue
+        if why := restarts.why_start_fails(
+            context, report, vm, start.node, is_ready=start.is_ready
+        ):
+            failing[vm.id] = why
+    findings = (*_report_undescribed(context), *report.findings)
+    return replace(report, findings=findings, failing_starts=failing)
 
 
 async def check_stopped(
@@ -57,7 +91,11 @@ async def check_stopped(
 
 
 async def _examine(
-    backend: Backend, vms: tuple[VM, ...], targets: Collection[str], describe: ProbeSource
+    backend: Backend,
+    vms: tuple[VM, ...],
+    targets: Collection[str],
+    describe: ProbeSource,
+    more: tuple[Check, ...] = (),
 ) -> tuple[CheckContext, Report]:
     cib = await backend.configuration()
     resources = await run_in_thread(parse_vms, cib, {vm.id for vm in vms}, backend.agents)
@@ -66,9 +104,30 @@ async def _examine(
     # A move lifts the ban from its target, so that node has to be examined like any other.
     vms = tuple(replace(vm, constraints=(), group_constraints=()) for vm in vms)
     context = CheckContext(replace(cluster, nodes=nodes, vms=vms), resources, sampled=cluster)
-    checks = (_USER, replace(_USER, probes=describe), *_CHECKS)
+    checks = (_USER, replace(_USER, probes=describe), *_CHECKS, *more)
     context = await probe_nodes(backend, context, checks, CpuMeter(), _LIMIT_S)
+    context = await _add_other_logs(backend, context)
     return context, await run_in_thread(judge, context, _CHECKS)
+
+
+async def _add_other_logs(backend: Backend, context: CheckContext) -> CheckContext:
+    """Ask the other nodes too if a guest differs from its file, since it may have booted there."""
+    probes = tuple(map(log_probe, drift.list_differing(context)))
+    online = replace(context, cluster=backend.cluster).nodes
+    others = [node for node in online if node not in context.nodes]
+    if not probes or not others:
+        return context
+    try:
+        async with asyncio.timeout(backend.limit_s(_OTHER_LOGS_S)):
+            answers = await backend.examine(dict.fromkeys(others, probes))
+    except TimeoutError:
+        return context  # The difference counts as a loss then.
+    complete = {
+        node: facts
+        for node, facts in answers.items()
+        if all(each.ok for each in facts.outputs.values())
+    }
+    return context.with_facts(complete)
 
 
 def _file_probes(context: CheckContext, node: str) -> Iterator[Probe]:

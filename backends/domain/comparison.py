@@ -1,7 +1,7 @@
 """Compares a running guest with a definition of it.
 
-Nothing tells which of the two has changed. What only the guest has, and can have got while it ran,
-is lost at its next start. Every other difference counts as a pending edit of the definition. What a
+What only the guest has, and can have got while it ran, is `lost` at its next start; `origins` tells
+whether that is intended. Every other difference counts as a pending edit of the definition. What a
 definition leaves to libvirt matches any value.
 """
 

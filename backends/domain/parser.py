@@ -19,7 +19,7 @@ from backends.domain.model import Domain, Machine, StateFile, StateKind
 from backends.domain.values import number_set, select, size_bytes, text, texts
 from backends.model.errors import BadAnswer
 from backends.model.huge_pages import HugePages
-from backends.pacemaker.xml import number, parse
+from backends.pacemaker.xml import LIMIT_BYTES, number
 
 _SWTPM = "/var/lib/libvirt/swtpm"
 _NVRAM = "/var/lib/libvirt/qemu/nvram"
@@ -37,16 +37,33 @@ def parse_domains(output: str) -> dict[str, Domain]:
         document += f"{part}</domain>"
         if document.rfind("<metadata>") > document.rfind("</metadata>"):
             continue  # this <domain> belongs to an application's metadata
-        if (domain := parse_domain(document)) is not None:
+        if (domain := parse_domain(document.lstrip())) is not None:
             found[domain.name] = domain
         document = ""
     return found
 
 
+def parse_document(xml: str) -> etree._Element:
+    """Parse XML as libvirt does: as UTF-8 whatever it declares, and without repairs. Errors that
+    are not fatal pass, such as an undeclared prefix. Raises `BadAnswer`."""
+    if len(xml) > LIMIT_BYTES:
+        raise BadAnswer("the definition is too large")
+    parser = etree.XMLParser(
+        encoding="utf-8", recover=True, resolve_entities=False, no_network=True, load_dtd=False
+    )
+    try:
+        root = etree.fromstring(xml.removeprefix("\N{BOM}").encode(errors="replace"), parser)
+    except (etree.XMLSyntaxError, ValueError) as error:
+        raise BadAnswer("the definition is not XML") from error
+    if root is None or parser.error_log.filter_from_fatals():
+        raise BadAnswer("the definition is not well-formed XML")
+    return root
+
+
 def parse_domain(xml: str | None) -> Domain | None:
     """Parse one document; return `None` if it is no domain."""
     try:
-        root = parse((xml or "").lstrip().encode(errors="replace"), "virsh dumpxml")
+        root = parse_document(xml or "")
     except BadAnswer:
         return None
     if root.tag != "domain":

@@ -7,15 +7,14 @@ and lacks comments and pending edits. So only what a start would lose is copied.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from copy import deepcopy
 
 from lxml import etree
 
 from backends.domain.comparison import Difference, compare
-from backends.domain.parser import parse_domain
+from backends.domain.parser import parse_document, parse_domain
 from backends.domain.values import select, text, texts
-from backends.pacemaker.xml import parse
 
 _RUNTIME_ELEMENTS = (
     "alias[not(starts-with(@name, 'ua-'))] | mirror | .//seclabel[@labelskip]"
@@ -34,14 +33,16 @@ _DISK_DATA = "source | backingStore | auth | encryption"
 _ADDRESS_PARTS = ("domain", "controller", "bus", "slot", "function", "target", "unit", "port")
 
 
-def update_definition(xml: str, live_xml: str) -> str:
-    """Return the definition with all that the running guest would lose by a start from it."""
+def update_definition(xml: str, live_xml: str, kept: Collection[Difference] = ()) -> str:
+    """Return the definition with what the running guest would lose by a start from it, except for
+    the differences that are to be `kept`."""
     guest, definition = parse_domain(live_xml), parse_domain(xml)
     differences = compare(guest, definition) if guest and definition else ()
-    if not any(each.lost for each in differences):
+    lacks = [each for each in differences if each.lost and each not in kept]
+    if not lacks:
         return xml
-    root, live = _parse(xml), _parse(live_xml)
-    for each in (each for each in differences if each.lost):
+    root, live = parse_document(xml), parse_document(live_xml)
+    for each in lacks:
         if each.guest_index is None:
             _copy_children(live, root, "vcpu | vcpus" if each.tag == "vcpu" else each.tag)
             continue
@@ -59,7 +60,7 @@ def keep_tpm(xml: str) -> str:
     definition = parse_domain(xml)
     if definition is None or definition.tpm is None or definition.tpm.persistent:
         return xml
-    root = _parse(xml)
+    root = parse_document(xml)
     for backend in root.iterfind("devices/tpm/backend[@type='emulator']"):
         backend.set("persistent_state", "yes")
     return serialize(root, xml)
@@ -70,7 +71,7 @@ def pin_identity(xml: str, known_xml: str) -> str:
     known, definition = parse_domain(known_xml), parse_domain(xml)
     if known is None or definition is None:
         return xml
-    root, source = _parse(xml), _parse(known_xml)
+    root, source = parse_document(xml), parse_document(known_xml)
     before = etree.tostring(root)
     if known.uuid != definition.uuid:
         _copy_children(source, root, "uuid")
@@ -96,10 +97,6 @@ def serialize(root: etree._Element, like: str) -> str:
     if like.count("='") > like.count('="'):
         xml = re.sub(r"<!--.*?-->|<[^>]*>", requote, xml, flags=re.DOTALL)
     return "".join((*re.findall(r"\A<\?xml [^>]*>\n?", like), xml))
-
-
-def _parse(xml: str) -> etree._Element:
-    return parse(xml.lstrip().encode(errors="replace"), "the definition")
 
 
 def _make_inactive(live: etree._Element, *, with_chain: bool = False) -> etree._Element:

@@ -410,6 +410,8 @@ class Report:
     fallbacks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes on which Pacemaker may try each VM after its start has failed on another."""
     huge_pages: PageBudget = field(default_factory=PageBudget)
+    failing_starts: Mapping[str, str] = field(default_factory=dict)
+    """Why a planned start is sure to fail, by VM. Only the checks before a stop find these."""
 
     @property
     def wrong(self) -> bool:

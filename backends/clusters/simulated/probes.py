@@ -18,6 +18,7 @@ from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage,
 from backends.model.findings import Probe, ProbeResult
 from backends.model.quoting import escaped
 from backends.pacemaker.quorum import QUORUM, majority
+from backends.pacemaker.xml import parse_strictly
 
 Answer = Callable[[State, Host, Probe], str]
 
@@ -49,6 +50,8 @@ def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
     installed, unless the node was given an answer to it (`Host.tells`)."""
     if probe.name == "definition file":
         return _read_file(state, host, shlex.split(probe.script)[-1])
+    if probe.name == "syntax of config files":
+        return _define_files(host, probe)
     if probe.name.startswith("transport qemu://"):
         return ProbeResult(1, "", "error: Cannot read CA certificate '/etc/pki/CA/cacert.pem'\n")
     tell = _ANSWERS.get(probe.name) or _ANSWERS.get(probe.name.partition(" ")[0])
@@ -78,6 +81,19 @@ def _contents(state: State, host: Host, probe: Probe) -> str:
 def _read_file(state: State, host: Host, path: str) -> ProbeResult:
     content = list_files(state, host, [path]).get(path)
     return ProbeResult(3) if content is None else ProbeResult(0, content)
+
+
+def _define_files(host: Host, probe: Probe) -> ProbeResult:
+    """Answer as libvirt's test driver does, except that any well-formed XML passes."""
+    errors = ""
+    for path, xml in host.files.items():
+        if path not in probe.script:
+            continue
+        try:
+            parse_strictly(xml.encode())
+        except SyntaxError as error:
+            errors += f"error: Failed to define domain from {path}\nerror: {error.msg}\n"
+    return ProbeResult(0, "#end", errors)
 
 
 def _persistent(_state: State, host: Host, _probe: Probe) -> str:
@@ -439,7 +455,10 @@ _ANSWERS: Mapping[str, Answer] = {
     "config files": _config_files,
     "contents": _contents,
     "definitions": _domains,
-    "image": _nothing,
+    "lacks for a start": _nothing,
+    "libvirt hooks": _nothing,
+    "boots": lambda *_: "2020-01-01 00:00:00.000+0000: starting up libvirt\n",
+    "edits": lambda *_: "0.000000 0.000000\n",
     "defined domains": _none_defined,
     "snapshots and jobs": _snapshots_and_jobs,
     "job": _job_of,

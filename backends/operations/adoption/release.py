@@ -12,7 +12,9 @@ from backends.analysis.health.leftovers import require_readable
 from backends.analysis.op_history import last_stopped_on
 from backends.analysis.states import standing_text
 from backends.backend import Backend
-from backends.domain.comparison import compare
+from backends.doctor.evidence import history_probe, log_probe, read_evidence
+from backends.domain.comparison import Difference, compare
+from backends.domain.origins import Evidence, Origin, find_origins
 from backends.domain.parser import parse_domain
 from backends.domain.update import pin_identity, update_definition
 from backends.journal.format import End
@@ -76,7 +78,7 @@ async def propose_release(
     intent = ReleaseIntent(
         name=name, domain=vm.domain, node=node, is_running=there.is_running, undoes=undoes
     )
-    xml = _choose_definition(vm.domain, there)
+    xml = await _choose_definition(backend, intent, path, there)
     plan = Release(intent, removal, _list_definition(intent, path, there, xml), path)
     steps = (
         *plan.definition,
@@ -138,16 +140,34 @@ def _choose_node(vm: VM, found: Mapping[str, Presence], removal: Removal) -> str
     raise Refused(f"no node has a definition of {vm.domain}")
 
 
-def _choose_definition(domain: str, there: Presence) -> str:
-    """Return what Pacemaker would start, with all that the running guest has beyond that."""
+async def _choose_definition(
+    backend: Backend, intent: ReleaseIntent, path: str, there: Presence
+) -> str:
+    """Return what Pacemaker would start, with all that the running guest has got since."""
     file, defined = parse_domain(there.file), parse_domain(there.xml)
     if defined is None:
         return there.file or ""
-    if file is None or file.name != domain:
+    if file is None or file.name != intent.domain:
         return update_definition(there.xml, there.live_xml)
     if not there.is_running and any(each.is_overlay for each in compare(defined, file)):
         return there.xml  # the file is older than a snapshot
-    return update_definition(pin_identity(file.xml, there.live_xml or there.xml), there.live_xml)
+    xml = pin_identity(file.xml, there.live_xml or there.xml)
+    edits = await _find_edits(backend, intent, path, xml, there.live_xml)
+    return update_definition(xml, there.live_xml, edits)
+
+
+async def _find_edits(
+    backend: Backend, intent: ReleaseIntent, path: str, xml: str, live_xml: str
+) -> list[Difference]:
+    """Return what somebody is known to have edited out of the file."""
+    guest, file = parse_domain(live_xml), parse_domain(xml)
+    if guest is None or file is None or not any(each.lost for each in compare(guest, file)):
+        return []
+    probes = (log_probe(intent.domain), history_probe(path))
+    answers = await backend.examine(dict.fromkeys(list_present(backend.cluster), probes))
+    evidence = read_evidence(answers, intent.domain, path, intent.node).get(intent.node, Evidence())
+    origins = find_origins(guest, file, evidence)
+    return [each for each, origin in origins.items() if origin is Origin.FILE]
 
 
 def _list_definition(
@@ -227,7 +247,7 @@ async def _run(proposal: Proposal[Release], run: Run) -> None:
 async def _require_same_definition(backend: Backend, plan: Release) -> None:
     intent = plan.intent
     for there in (await survey(backend, [intent.node], intent.domain, plan.path)).values():
-        xml = _choose_definition(intent.domain, there)
+        xml = await _choose_definition(backend, intent, plan.path, there)
         if _list_definition(intent, plan.path, there, xml) not in ((), plan.definition):
             what = f"the guest or the file of {intent.name} has changed since the plan"
             raise Refused(what, fix="review the new plan")

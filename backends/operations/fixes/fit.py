@@ -52,10 +52,10 @@ class Fit(Struct, frozen=True):
     update: DefinitionUpdate = DefinitionUpdate()
 
 
-async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
+async def propose_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
     """Propose the settings that let a VM migrate live. The proposal is refused if nothing is
     missing. Raises `Unknown` and `Refused`."""
-    return await complete(await _draft_fit(context, name))
+    return await complete(await _draft_fit(context, name, as_running=as_running))
 
 
 async def propose_fits(context: Context, vms: Sequence[str]) -> Series:
@@ -63,7 +63,7 @@ async def propose_fits(context: Context, vms: Sequence[str]) -> Series:
     return await complete(await draft_series(context, vms, _draft_fit, "Fix {0}", "fixing {0}"))
 
 
-async def _draft_fit(context: Context, name: str) -> Proposal[Fit]:
+async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.operations.fixes.fitting import plan_fitting
 
@@ -74,13 +74,14 @@ async def _draft_fit(context: Context, name: str) -> Proposal[Fit]:
     targets = fitting.context.targets(name)
     obstacle = fitting.obstacle or await _ask_scheduler(backend, vm, edits, targets)
     path = fitting.context.configuration.resources[name].config or ""
-    update = await _plan_update(backend, vm, path, fitting.report)
+    update = await _plan_update(backend, vm, path, fitting.report, as_running=as_running)
+    remaining = (*map(Remark, update.kept), *fitting.remaining)
     intent = await run_in_thread(_make_intent, cib, vm, edits)
     intent = replace(intent, definition=path if update.commands else None)
     title = f"Make {name} fit to migrate"
     if update.commands and not edits:
         title = f"Update the definition of {name}"
-    draft = await _draft(context, Fit(intent, obstacle, fitting.remaining, update), title, "Apply")
+    draft = await _draft(context, Fit(intent, obstacle, remaining, update), title, "Apply")
     unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
     return replace(
         draft,
@@ -89,22 +90,27 @@ async def _draft_fit(context: Context, name: str) -> Proposal[Fit]:
     )
 
 
-async def _plan_update(backend: Backend, vm: VM, path: str, report: Report) -> DefinitionUpdate:
+async def _plan_update(
+    backend: Backend, vm: VM, path: str, report: Report, *, as_running: bool
+) -> DefinitionUpdate:
     """Plan an update if the doctor has found drift. An obstacle does not prevent the write."""
-    if not (drift := [each.seen for each in report.affecting(vm.id) if each.code is Code.DRIFT]):
+    drift = [each.seen for each in report.affecting(vm.id) if each.code is Code.DRIFT]
+    if not drift and not as_running:
         return DefinitionUpdate()
+
+    def give_up(why: str) -> DefinitionUpdate:
+        seen = drift[0] if drift else f"{path} may be outdated"
+        return DefinitionUpdate(obstacle=f"{seen}; vmferry cannot update it: {why}")
+
     try:
-        update = await plan_update(backend, vm, path)
+        update = await plan_update(backend, vm, path, as_running=as_running)
     except Refused as error:
-        why = error.what
-    else:
-        if not update.commands:
-            why = "that has to be done with `virsh edit`"
-        elif any(each.node in report.restricted_nodes for each in update.commands):
-            why = "that needs root or sudo on the nodes"
-        else:
-            return update
-    return DefinitionUpdate(obstacle=f"{drift[0]}; vmferry cannot update it: {why}")
+        return give_up(error.what)
+    if any(each.node in report.restricted_nodes for each in update.commands):
+        return give_up("that needs root or sudo on the nodes")
+    if drift and not (update.commands or update.kept or update.obstacle):
+        return give_up("that has to be done with `virsh edit`")
+    return update
 
 
 def _require_at_rest(cluster: Cluster, name: str) -> VM:
@@ -188,7 +194,7 @@ def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
 def _describe_plan(plan: Fit) -> Iterator[Remark]:
     yield from (Remark(each.purpose) for each in (*plan.intent.edits, *plan.update.commands))
     yield from map(Remark, plan.update.diff)
-    if plan.update.obstacle and plan.intent.edits:
+    if plan.update.obstacle and (plan.intent.edits or plan.update.commands):
         yield Remark(plan.update.obstacle, Level.CAUTION)
     if plan.obstacle:
         yield Remark(f"{plan.intent.vm} still cannot migrate live: {plan.obstacle}", Level.CAUTION)
@@ -218,6 +224,8 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
         text = "has its earlier settings" if intent.undoes else "is set up for live migration"
         if update.commands:
             updated = "has a definition that is up to date"
+            if update.kept or update.obstacle:
+                updated += ", except for what may be an edit"
             text = f"{text}, and {updated}" if intent.edits else updated
         text = f"is changed, but cannot migrate live yet: {obstacle}" if obstacle else text
         part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
@@ -226,7 +234,8 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
 async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpdate) -> None:
     """Send the confirmed commands, unless the guest or a file has changed since the plan."""
     try:
-        now = await plan_update(run.backend, require_vm(run.cluster, intent.vm), update.path)
+        vm = require_vm(run.cluster, intent.vm)
+        now = await plan_update(run.backend, vm, update.path, as_running=update.as_running)
         if not {*now.commands} <= {*update.commands}:
             raise Refused("its guest or its file has changed since the plan")
         for command in now.commands:

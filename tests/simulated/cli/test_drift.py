@@ -6,12 +6,15 @@ import re
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend, probes
+from backends.doctor.checks.guest import syntax
 from backends.model.errors import Refused
 from backends.model.findings import ProbeResult
 from backends.operations.core.run import Run
 
 VM, FILE = "api", "/etc/libvirt/vm/api.xml"
 DISK = "<disk type='file'><source file='/vm/new.img'/><target dev='vdb'/></disk></devices>"
+STARTED = "2020-01-01 00:00:00.000+0000: starting up libvirt"
+RESTART = f"restart {VM} --yes --allow-reboot"
 
 
 class Site:
@@ -37,6 +40,15 @@ class Site:
         self.home.defined = frozenset({VM})
         self.home.tells["defined domains"] = f"8a1f0000-0000-4000-8000-45b963397aa4 {VM}\n"
         self.home.tells["definition"] = self.home.tells["definitions"] = xml
+
+    def edit(self, xml, arguments=None):
+        """Change the file after the guest's boot. By default, it has booted with all it has."""
+        self.write(xml)
+        mac = re.search("mac address='(.*?)'", self.current)[1]
+        arguments = arguments or f'-device mac={mac}\n-blockdev {{"image":"api"}}'
+        self.home.tells[f"boots of {VM}"] = f"{STARTED}\n{arguments}\n"
+        for host in self.hosts.values():
+            host.tells[f"edits of {FILE}"] = "1700000000 1700000000\n"
 
     def set(self, **parameters):
         self.guest.parameters = self.guest.started_with = {**self.guest.parameters, **parameters}
@@ -138,9 +150,16 @@ def test_a_pending_edit_does_not_hold_up_a_stop(site):
 
 
 @pytest.mark.parametrize(
-    ("content", "state"), [("<domain", "wrong"), ("cat: x: Permission denied", "unknown")]
+    ("content", "state"),
+    [
+        ("<domain", "wrong"),
+        ("\n<?xml version='1.0'?><domain/>", "wrong"),
+        ("<domain><!-- f\N{REPLACEMENT CHARACTER}r --></domain>", "wrong"),
+        ("cat: x: Permission denied", "unknown"),
+    ],
 )
-def test_a_file_that_cannot_be_compared_is_not_fine(site, content, state):
+def test_a_bad_file_is_not_fine_even_without_the_test_driver(site, monkeypatch, content, state):
+    answer_with(monkeypatch, syntax.NAME, ProbeResult(1, "", "error: failed to connect"))
     site.write(content)
     assert site.troubles() == [state]
 
@@ -179,7 +198,7 @@ def answer_with(monkeypatch, name, result):
 
 def test_an_image_that_only_the_file_names_has_to_exist(site, monkeypatch):
     site.write(site.current.replace("</devices>", DISK))
-    answer_with(monkeypatch, "image /vm/new.img", ProbeResult(1, "", "No such file or directory"))
+    answer_with(monkeypatch, "lacks for a start", ProbeResult(0, "file /vm/new.img\n"))
     assert site.troubles() == ["wrong", "warning"]
     assert "new.img" in site.run(f"restart {VM} --allow-reboot --dry-run", None)
 
@@ -211,3 +230,67 @@ def test_a_device_without_state_that_the_file_lacks_changes_no_exit_code(vmferry
     assert untouched.code in (0, 1)
     site.write(without("interface", site.current))
     assert "STATE LOSS" not in site.run(line, untouched.code)
+
+
+@pytest.mark.parametrize("tag", ["interface", "disk"])
+def test_a_device_that_was_edited_out_stays_out_and_needs_no_consent(site, sent, tag):
+    site.edit(without(tag, site.current))
+    assert site.troubles() == ["warning"]
+    site.run(f"fix {VM} --yes")
+    assert sent == []
+    site.run(RESTART)
+
+
+def test_a_stop_finds_the_boot_of_a_guest_that_has_migrated(site):
+    site.edit(without("disk", site.current))
+    log, arrived = f"boots of {VM}", STARTED.replace("2020", "2021")
+    booted, site.home.tells[log] = site.home.tells[log], f"{arrived}\n-incoming defer\n"
+    site.run(RESTART, 4)
+    other = next(each for each in site.hosts.values() if each is not site.home)
+    other.tells[log] = f"{booted}2021-01-01 00:00:09.000+0000: shutting down, reason=migrated\n"
+    site.run(RESTART)
+
+
+def test_fix_saves_a_hot_plugged_disk_beside_a_changed_mac_address(site):
+    mac = re.search("mac address='(.*?)'", site.current)[1]
+    site.edit(without("disk", site.current).replace(mac, "52:54:00:00:00:99"), f"-device mac={mac}")
+    site.run(f"fix {VM} --yes")
+    for host in site.hosts.values():
+        assert "vms/api" in host.files[FILE]
+        assert mac not in host.files[FILE]
+
+
+def test_fix_keeps_an_edit_that_only_another_node_has(site):
+    site.edit(without("disk", site.current), "-smp 1")
+    other = next(each for each in site.hosts.values() if each is not site.home)
+    other.files = {FILE: other.files[FILE].replace("br0", "br7")}
+    site.run(f"fix {VM} --yes")
+    assert all(each in other.files[FILE] for each in ("br7", "vms/api"))
+
+
+def test_a_replaced_image_is_put_back_only_on_request(site, sent):
+    site.edit(site.stale)
+    assert "--as-running" in site.run(f"fix {VM} --yes", 4)
+    assert sent == []
+    site.run(f"fix {VM} --yes --as-running")
+    assert site.troubles() == []
+
+
+def test_release_does_not_undo_an_edit(site, sent):
+    site.edit(without("interface", site.current))
+    site.run(f"release {VM} --yes")
+    assert FILE in sent[0].argv
+
+
+def after_the_plan(monkeypatch, change):
+    async def permit(*_):
+        change()
+
+    monkeypatch.setattr(Run, "require_permission", permit)
+
+
+def test_a_move_is_refused_if_the_file_leaves_the_target_after_the_plan(site, monkeypatch):
+    target = next(each for each in site.hosts.values() if each is not site.home)
+    after_the_plan(monkeypatch, lambda: target.tells.update({"config files": "1  /other.xml"}))
+    assert f"{FILE} is missing" in site.run(f"migrate {VM} {target.name} --yes", 4)
+    assert site.guest.host == site.home.name

@@ -58,7 +58,7 @@ def test_an_address_has_to_be_one_of_the_target(device, stops):
 def test_an_address_from_qemu_conf_and_the_password_stay_on_the_source(tmp_path):
     sent = "<graphics type='vnc' passwd='hunter2'><listen type='address'/></graphics>"
     (tmp_path / "virsh").write_text(
-        f'#!/bin/sh\n[ "$4" = "dumpxml --migratable \'web1\';" ] &&\n'
+        f'#!/bin/sh\n[ "$4" = "dumpxml --migratable --domain web1" ] &&\n'
         f'echo "<domain><name>web1</name><devices>{sent}</devices></domain>"'
     )
     (tmp_path / "virsh").chmod(0o755)

@@ -28,29 +28,37 @@ from tui.cli.session import Session
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))
+@click.option(
+    "--as-running",
+    is_flag=True,
+    help="Add all that the config file lacks of the guest, even if that undoes an edit.",
+)
 @takes_harmless_options
-def fix(session: Session, given: ChangeOptions, vm: str) -> int:
+def fix(session: Session, given: ChangeOptions, vm: str, *, as_running: bool) -> int:
     """Set what VM lacks in the cluster's configuration to migrate live.
 
     That is allow-migrate, a transport that is seen to work, timeouts, and constraints on its
     storage. Nothing is restarted, and undo takes it back.
 
-    If the running guest has disks or devices that its config file lacks, fix also updates that file
-    on all nodes. It shows the difference and keeps the old file. Other work on the nodes is only
-    named.
+    If the guest has got disks or devices while it ran, fix also adds them to its config file on all
+    nodes. It shows the difference, keeps the old file, and undoes no edit. Other work on the nodes
+    is only named.
     """
-    return invoke(session, given, "fix", partial(_fix, vm))
+    return invoke(session, given, "fix", partial(_fix, vm, as_running=as_running))
 
 
-async def _fix(typed: str, cli: Invocation) -> None:
+async def _fix(typed: str, cli: Invocation, *, as_running: bool) -> None:
     vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
     await cli.prepare()
-    proposal, subject = await propose_fit(cli.context, vm), vm_subject(cli.backend, vm)
-    plan = proposal.plan
+    proposal = await propose_fit(cli.context, vm, as_running=as_running)
+    plan, subject = proposal.plan, vm_subject(cli.backend, vm)
     if not (plan.intent.edits or plan.obstacle or plan.update.commands or plan.update.obstacle):
         for remark in plan.remaining:
             cli.printer.print_text(remark.text)
-        cli.report_needless(subject, f"the configuration of {vm} needs no fix")
+        text = f"the configuration of {vm} needs no fix"
+        if plan.update.kept:
+            text += ", if its file differs from the guest on purpose"
+        cli.report_needless(subject, text)
         return
 
     def require_fit() -> None:

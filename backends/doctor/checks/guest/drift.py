@@ -7,18 +7,19 @@ and graceful stop, if that passes virt-xml-validate. A live migration uses neith
 
 from __future__ import annotations
 
-import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from backends.doctor.check import Check
 from backends.doctor.checks.guest import stored
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.evidence import history_probe, log_probe, read_evidence
 from backends.doctor.probes import domain
 from backends.doctor.resources import Resource
 from backends.domain.comparison import Difference, compare
 from backends.domain.model import Domain
+from backends.domain.origins import Evidence, Origin, find_origins
 from backends.model.cluster import VM
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import HARMLESS, Impact, Start, Stop
@@ -27,37 +28,48 @@ from backends.pacemaker.xml import truth
 
 _CHECK = "running guest"
 _LIBVIRT = "libvirt's definition"
-_ABSENT = "No such file or directory"
-_ERROR_OF_CAT = re.compile(r"(/\S*/)?cat: ")
 _UNKNOWN = Impact(stop=Stop.UNKNOWN)
 _finding = partial(Finding, Topic.RESOURCE, _CHECK)
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from stored.further_probes(context, node)
-    for vm, _ in context.vms:
-        if vm.node == node:
-            yield from map(_stat, _list_unused_images(context, vm, node))
+    for name, path in list_differing(context).items():
+        yield from (log_probe(name), history_probe(path))
 
 
-def _stat(path: str) -> Probe:
-    return Probe.of(f"image {path}", "stat", "-L", "-c", "%i", "--", path)
+@cached_per_context
+def list_differing(context: CheckContext) -> Mapping[str, str]:
+    """Return the config files that lack a part of their guests, by the name of the domain."""
+    found = {}
+    for vm, resource in context.vms:
+        guest, file = domain(context, vm.id), stored.file_on(context, vm, vm.node or "")
+        if guest and file and resource.config and any(each.lost for each in compare(guest, file)):
+            found[guest.name] = resource.config
+    return found
 
 
-def _list_unused_images(context: CheckContext, vm: VM, node: str) -> list[str]:
-    """List the images that only the next start needs, such as a detached disk or an ejected CD."""
+def _compare_file(context: CheckContext, vm: VM, node: str) -> Sequence[Difference]:
+    """Compare the guest with a node's file. What somebody has edited out of that is not lost."""
     guest, file = domain(context, vm.id), stored.file_on(context, vm, node)
     if guest is None or file is None:
-        return []
-    used = {each.path for each in guest.disks}
-    return [d.path for d in file.drives if d.path and d.path not in used and not d.optional]
+        return ()
+    if (path := list_differing(context).get(guest.name)) is None:
+        return compare(guest, file)
+    evidence = read_evidence(context.facts, guest.name, path, vm.node or "").get(node, Evidence())
+    differences = []
+    for each, origin in find_origins(guest, file, evidence).items():
+        # The image of a removed disk stays as it is. A TPM's state may be gone for good.
+        is_intended = origin is Origin.FILE and (each.is_of_disk or not each.has_state)
+        differences.append(replace(each, lost="", has_state=False) if is_intended else each)
+    return differences
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
         if vm.node and vm.id != context.new_vm and (guest := domain(context, vm.id)) is not None:
             findings = (
-                *_judge_file(context, vm, vm.node, guest, resource),
+                *_judge_file(context, vm, vm.node, resource),
                 *_judge_definition(context, vm, vm.node, guest, resource),
                 *_judge_other_nodes(context, vm, resource.config or ""),
             )
@@ -69,16 +81,19 @@ def _saves_config(resource: Resource) -> bool:
     return any(truth(resource.parameters.get(name)) for name in names)
 
 
-def _judge_file(
-    context: CheckContext, vm: VM, node: str, guest: Domain, resource: Resource
-) -> Iterator[Finding]:
+def is_saved_at_stop(resource: Resource) -> bool:
+    """Return whether the agent overwrites the config file when it stops the guest."""
+    return _saves_config(resource) and not truth(resource.parameters.get("force_stop"))
+
+
+def _judge_file(context: CheckContext, vm: VM, node: str, resource: Resource) -> Iterator[Finding]:
     if (path := resource.config) is None:
         return
-    if (file := stored.file_on(context, vm, node)) is None:
-        yield from _judge_unread(context, node, path, resource)
+    if stored.file_on(context, vm, node) is None:
+        yield from _judge_unread(context, vm, node, path)
         return
-    differences = compare(guest, file)
-    is_saved = _saves_config(resource) and not truth(resource.parameters.get("force_stop"))
+    differences = _compare_file(context, vm, node)
+    is_saved = is_saved_at_stop(resource)
     for each in differences:
         if each.lost:
             why = f"its next start uses the file, so it loses {each.lost}"
@@ -88,36 +103,27 @@ def _judge_file(
         why = "the file takes effect at the next start: edit it if that is not intended"
         if _saves_config(resource):
             why = "the agent overwrites edits of the file, because of save_config_on_stop"
-        yield _finding(State.WARNING, _describe(edits, path), why, impact=HARMLESS)
-    for image in _list_unused_images(context, vm, node):
-        output = context.output(node, _stat(image).name)
-        if output.exit_status == 1 and "Permission denied" not in output.stderr:
-            yield _report_failing_start(
-                context, f"{path} names {image}, which {node} does not have"
-            )
+        drops_disk = any(each.is_of_disk and each.in_definition is None for each in edits)
+        is_drift = drops_disk and path in list_differing(context).values()
+        code = Code.DRIFT if is_drift else None
+        yield _finding(State.WARNING, _describe(edits, path), why, impact=HARMLESS, code=code)
     if not differences:
         yield _finding(State.OK, f"the guest has the disks and devices of {path}")
 
 
-def _judge_unread(
-    context: CheckContext, node: str, path: str, resource: Resource
-) -> Iterator[Finding]:
-    """Say why a file cannot be compared. The check "config file" reports a missing one."""
+def _judge_unread(context: CheckContext, vm: VM, node: str, path: str) -> Iterator[Finding]:
+    """Say why a file cannot be compared. Other checks report a missing or rejected one."""
+    resource = context.configuration.resources[vm.id]
     content, unknown = stored.read_file(context, path, node), f"whether the guest matches {path}"
     if content is None:
         yield _finding(State.UNKNOWN, f"{unknown}: no answer", node=node, impact=_UNKNOWN)
-    elif _ERROR_OF_CAT.match(content):
-        if _ABSENT not in content:
-            seen = f"{unknown}: {content.rpartition(': ')[2].strip()}"
+    elif error := stored.read_error(content):
+        if error != stored.ABSENT:
+            seen = f"{unknown}: {error}"
             yield _finding(State.UNKNOWN, seen, node=node, impact=_UNKNOWN, doubt=Doubt.CANNOT_ASK)
-    elif resource.agent.endswith(":VirtualDomain"):
-        yield _report_failing_start(context, f"{path} is not valid domain XML on {node}")
-
-
-def _report_failing_start(context: CheckContext, seen: str) -> Finding:
-    why = "the guest runs on, but cannot be started from that file: correct it on all nodes"
-    paths = tuple(MigrationPath(target=node) for node in context.nodes)
-    return _finding(State.WRONG, seen, why, paths=paths, impact=Impact(start=Start.FAILS))
+    elif stored.starts_from_file(resource) and not stored.why_rejected(context, vm, node):
+        seen = f"{unknown}: only libvirt can parse it"
+        yield _finding(State.UNKNOWN, seen, node=node, impact=_UNKNOWN, doubt=Doubt.CANNOT_JUDGE)
 
 
 def _report_loss(vm: VM, difference: Difference, where: str, why: str) -> Finding:
@@ -168,13 +174,8 @@ def _judge_definition(
 
 def list_outdated(context: CheckContext, vm: VM) -> set[str]:
     """Return the nodes whose file lacks a part of the running guest."""
-    guest = domain(context, vm.id)
-    return {
-        node
-        for node in context.hosts(vm.id)
-        if guest and (file := stored.file_on(context, vm, node))
-        if any(each.lost for each in compare(guest, file))
-    }
+    nodes = context.hosts(vm.id)
+    return {node for node in nodes if any(each.lost for each in _compare_file(context, vm, node))}
 
 
 def _list_further_losses(context: CheckContext, vm: VM) -> Iterator[tuple[str, Difference]]:

@@ -5,16 +5,20 @@ Each file is read on one node, and on others only if its checksum differs there.
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
+from backends.doctor.checks.guest import syntax
 from backends.doctor.checks.guest.definitions import DEFINED, parse_defined
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import QUIET_VIRSH, domain
+from backends.doctor.resources import Resource
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domain, parse_domains
 from backends.model.cluster import VM
+from backends.model.failures import cite
 from backends.model.findings import NO_ANSWER, Facts, Probe
 
 CHECKSUMS = "config files"
@@ -39,12 +43,15 @@ exec awk 'BEGIN {
 }' "$@"
 """
 """One process reads all files. Of one that cannot be read, cat(1) says why."""
+_ERROR_OF_CAT = re.compile(r"(/\S*/)?cat: ")
+ABSENT = "No such file or directory"
 _DEFINITIONS = "definitions"
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield DEFINED
     yield from checksum_probes(context)
+    yield from _syntax_probes(context)
     yield from _read(
         _CONTENTS, [path for path, at in _choose_readers(context).items() if at == node]
     )
@@ -71,6 +78,17 @@ def list_paths(context: CheckContext) -> list[str]:
 def checksum_probes(context: CheckContext) -> tuple[Probe, ...]:
     paths = list_paths(context)
     return (Probe(CHECKSUMS, f"sha256sum -- {shlex.join(paths)}; true"),) if paths else ()
+
+
+@cached_per_context
+def _syntax_probes(context: CheckContext) -> tuple[Probe, ...]:
+    paths = {own.config for vm, own in context.vms if vm.node and starts_from_file(own)}
+    return (syntax.probe(sorted(filter(None, paths))),) if paths else ()
+
+
+def starts_from_file(resource: Resource) -> bool:
+    """Return whether the agent hands the config file to libvirt as it is."""
+    return resource.config is not None and resource.agent.endswith(":VirtualDomain")
 
 
 @cached_per_context
@@ -126,9 +144,51 @@ def _split_files(text: str) -> dict[str, str]:
 
 
 def file_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
-    """Return the VM's config file on a node; `None` if it is missing, unreadable or not known."""
+    """Return the VM's config file on a node; `None` if it is missing, invalid or not known."""
     path = context.configuration.resources[vm.id].config
-    return context.parse_once(parse_domain, path and read_file(context, path, node))
+    if path is None or path in _rejections(context, node):
+        return None
+    content = read_file(context, path, node) or ""
+    if "\N{REPLACEMENT CHARACTER}" in content and not _has_parsed(context, node):
+        return None  # It was not UTF-8.
+    return context.parse_once(parse_domain, content)
+
+
+def _has_parsed(context: CheckContext, node: str) -> bool:
+    return syntax.END in context.output(node, syntax.NAME).stdout
+
+
+def _rejections(context: CheckContext, node: str) -> Mapping[str, str]:
+    return context.parse_once(syntax.parse_rejections, context.output(node, syntax.NAME).stderr)
+
+
+def read_error(content: str) -> str | None:
+    """Return the reason, if what `read_file` has returned is an error message."""
+    return content.rpartition(": ")[2].strip() if _ERROR_OF_CAT.match(content) else None
+
+
+def is_absent(context: CheckContext, vm: VM, node: str) -> bool:
+    """Return whether the node is seen to lack the VM's config file."""
+    path = context.configuration.resources[vm.id].config
+    return f"'{path}': {ABSENT}" in context.output(node, syntax.NAME).stderr
+
+
+def why_rejected(context: CheckContext, vm: VM, node: str) -> str | None:
+    """Return why libvirt on the node does not accept the VM's config file, if that is known."""
+    resource = context.configuration.resources[vm.id]
+    if (path := resource.config) is None or not starts_from_file(resource):
+        return None
+    if error := _rejections(context, node).get(path):
+        return f"libvirt rejects {path} ({cite(error)})"
+    if _has_parsed(context, node):
+        return None
+    # Without an answer of the test driver, only the encoding and the XML itself can be judged.
+    content = read_file(context, path, node)
+    if content is None or read_error(content):
+        return None
+    if file_on(context, vm, node) is None:
+        return f"{path} is not valid domain XML in UTF-8"
+    return None
 
 
 def is_defined(context: CheckContext, name: str, node: str) -> bool:

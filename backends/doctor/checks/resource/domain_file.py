@@ -11,19 +11,22 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from itertools import product
 
-from backends.doctor.check import Check
+from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.guest import drift, stored
 from backends.doctor.checks.storage import providers
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
+from backends.model.cluster import VM
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import RUN_UNKNOWN, Effect, Impact, Start
 from backends.model.replace import replace
 
 _CHECK = "config file"
 _NAME_LINES = "name lines"
+_COMMENT = re.compile(r":\s*<!--.*-->\s*$")
 _NAME_ALONE = re.compile(r"\s*<name>[^<]*</name>\s*")
 
 
@@ -39,32 +42,34 @@ def _probes(context: CheckContext) -> tuple[Probe, ...]:
     return (*stored.checksum_probes(context), names) if files else ()
 
 
+def why_nameless(context: CheckContext, vm: VM, node: str) -> str | None:
+    """Return why the agent cannot read the domain's name: it uses grep and sed, and no parser."""
+    resource = context.configuration.resources[vm.id]
+    crowded = context.parse_once(_find_crowded, context.output(node, _NAME_LINES).stdout)
+    if resource.agent == "ocf:heartbeat:VirtualDomain" and resource.config in crowded:
+        return f"<name> has no line of its own in {resource.config}"
+    return None
+
+
 def _judge_name_lines(context: CheckContext) -> Iterator[Finding]:
-    """VirtualDomain reads the domain's name with grep and sed, not with a parser of XML."""
-    owners = {
-        own.config: vm for vm, own in context.vms if own.agent == "ocf:heartbeat:VirtualDomain"
-    }
-    for node in context.nodes:
-        for file in context.parse_once(_find_crowded, context.output(node, _NAME_LINES).stdout):
-            if (vm := owners.get(file)) is not None:
-                seen = f"<name> has no line of its own in {file}"
-                why = "the agent cannot read the name, and neither starts nor finds the guest"
-                fix = Fix((shlex.join(("xmllint", "--format", "--output", file, file)),))
-                yield Finding(
-                    Topic.RESOURCE,
-                    _CHECK,
-                    State.WRONG,
-                    seen,
-                    why,
-                    node,
-                    vm.id,
-                    (fix,),
-                    impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
-                )
+    for node, (vm, resource) in product(context.nodes, context.vms):
+        if seen := why_nameless(context, vm, node):
+            file = resource.config or ""
+            yield Finding(
+                Topic.RESOURCE,
+                _CHECK,
+                State.WRONG,
+                seen,
+                "the agent cannot read the name, and neither starts nor finds the guest",
+                node,
+                vm.id,
+                (Fix((shlex.join(("xmllint", "--format", "--output", file, file)),)),),
+                impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
+            )
 
 
 def _find_crowded(text: str) -> list[str]:
-    matches = (line.partition(":") for line in text.splitlines())
+    matches = (line.partition(":") for line in text.splitlines() if not _COMMENT.search(line))
     return [file for file, _, line in matches if not _NAME_ALONE.fullmatch(line)]
 
 
@@ -159,4 +164,4 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
     )
 
 
-CHECK = Check(Topic.RESOURCE, _CHECK, judge, probes)
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, probes, before_move=Recheck((_CHECK,), judge, probes))
