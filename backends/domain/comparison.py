@@ -14,6 +14,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 from backends.domain.model import Device, Disk, Domain
+from backends.model.loss import Loss, LossKind
 
 T = TypeVar("T")
 
@@ -35,8 +36,8 @@ class Difference(Struct, frozen=True):
     in_guest: str | None
     in_definition: str | None
     """The two values; `None` on the side that lacks the element."""
-    lost: str = ""
-    """What a start from the definition loses, as a noun phrase."""
+    lost: Loss | None = None
+    """What a start from the definition loses."""
     guest_index: int | None = None
     definition_index: int | None = None
     """The positions of a device among those with its tag."""
@@ -99,27 +100,31 @@ def _compare_disks(own: Sequence[Disk], others: Sequence[Disk]) -> Iterator[Diff
                 yield _describe_other_data(disk, other, i, k)
             elif disk.target != other.target:
                 subject = f"the target of {disk.source or 'an empty drive'}"
-                yield Difference("disk", subject, disk.target, other.target, "", i, k)
+                yield Difference("disk", subject, disk.target, other.target, None, i, k)
         elif disk:
             subject = f"{disk.device} {disk.target}"
-            lost = "" if disk.device in _REMOVABLE else f"its {subject} ({disk.source})"
+            lost = (
+                None
+                if disk.device in _REMOVABLE
+                else Loss(LossKind.DISK, subject, disk.source or "")
+            )
             has_state = bool(lost) and disk.writable
             yield Difference(
                 "disk", subject, disk.source or "", None, lost, i, k, has_state=has_state
             )
         elif other:
             subject = f"{other.device} {other.target}"
-            yield Difference("disk", subject, None, other.source or "", "", i, k)
+            yield Difference("disk", subject, None, other.source or "", None, i, k)
 
 
 def _describe_other_data(disk: Disk, other: Disk, i: int | None, k: int | None) -> Difference:
     own, others = _list_layers(disk), _list_layers(other)
-    lost = f"all that was written to {own[0]} (disk {disk.target})"
+    lost: Loss | None = Loss(LossKind.IMAGE, disk.target, own[0])
     values = own[0] or "empty", others[0] or "empty"
     if own[0] == others[0]:
-        lost = f"the current backing chain of its disk {disk.target}"
+        lost = Loss(LossKind.BACKING_CHAIN, disk.target)
         values = " on ".join(own), " on ".join(others)
-    lost = "" if disk.device in _REMOVABLE else lost
+    lost = None if disk.device in _REMOVABLE else lost
     is_overlay, has_state = others[0] in own[1:], bool(lost) and disk.writable
     return Difference("disk", f"disk {disk.target}", *values, lost, i, k, is_overlay, has_state)
 
@@ -145,9 +150,10 @@ def _compare_devices(guest: Domain, definition: Domain) -> Iterator[Difference]:
             device, other = None if i is None else own[i], None if k is None else others[k]
             if device and other:
                 if not _fits(device, other):
-                    yield Difference(tag, str(device), _detail(device), _detail(other), "", i, k)
+                    yield Difference(tag, str(device), _detail(device), _detail(other), None, i, k)
             elif device and not device.implicit:
-                lost = f"its {device}" if tag in _HOT_PLUGGED or tag == "tpm" else ""
+                is_lost = tag in _HOT_PLUGGED or tag == "tpm"
+                lost = Loss(LossKind.DEVICE, str(device)) if is_lost else None
                 yield Difference(
                     tag,
                     str(device),
@@ -159,7 +165,7 @@ def _compare_devices(guest: Domain, definition: Domain) -> Iterator[Difference]:
                     has_state=_has_state(device),
                 )
             elif other and not other.implicit:
-                yield Difference(tag, str(other), None, _detail(other), "", i, k)
+                yield Difference(tag, str(other), None, _detail(other), None, i, k)
 
 
 def _has_state(device: Device) -> bool:
@@ -195,12 +201,12 @@ def _compare_machines(guest: Domain, other: Domain) -> Iterator[Difference]:
     # libvirt finds a TPM's state by the UUID, and makes up a new UUID if the definition has none.
     needs_uuid = guest.tpm and other.tpm and guest.tpm.path != other.tpm.path
     if guest.uuid and guest.uuid != other.uuid and (other.uuid or needs_uuid):
-        lost = "the state of its TPM" if needs_uuid else ""
+        lost = Loss(LossKind.TPM) if needs_uuid else None
         yield Difference("uuid", "the UUID", guest.uuid, other.uuid, lost, has_state=bool(lost))
     if guest.current_vcpus != other.current_vcpus:
         is_plugged = guest.vcpus == other.vcpus and guest.current_vcpus > other.current_vcpus
         counts = str(guest.current_vcpus), str(other.current_vcpus)
-        lost = "its hot-plugged vCPUs" if is_plugged else ""
+        lost = Loss(LossKind.VCPUS) if is_plugged else None
         yield Difference("vcpu", "the number of vCPUs", *counts, lost)
     own_bytes, other_bytes = guest.memory_bytes, other.memory_bytes
     has_modules = any(each.tag == "memory" for each in guest.devices)

@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from backends.model.huge_pages import PageBudget
 from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN, Effect, Impact, Start, Stop
+from backends.model.loss import Loss
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet, StorageServer
@@ -294,8 +295,12 @@ class StateLoss(Struct, frozen=True):
     """What a guest loses by a stop or a start, and the finding that says so."""
 
     vm: str
-    what: str
+    lost: Loss
     finding: Finding
+
+    @property
+    def what(self) -> str:
+        return str(self.lost)
 
     def __str__(self) -> str:
         return f"{self.vm} loses {self.what}"
@@ -474,13 +479,12 @@ class Report:
         self, vm: str, source: str | None, target: str | None = None
     ) -> tuple[StateLoss, ...]:
         """Return what a VM loses if it stops on `source`, and then starts on `target`, if any."""
-        found: dict[str, StateLoss] = {}
+        found: dict[Loss, StateLoss] = {}
         for each in self.of_restarts.affecting(vm):
             impact = each.impact
             by_stop = impact.stop is Stop.LOSES_STATE and each.affects_guest(vm, source)
-            if by_stop or (
-                target and impact.start_loses and each.affects_start(vm, source, target)
-            ):
+            by_start = target and impact.start_loses and each.affects_start(vm, source, target)
+            if impact.lost and (by_stop or by_start):
                 found.setdefault(impact.lost, StateLoss(vm, impact.lost, each))
         return tuple(found.values())
 

@@ -6,6 +6,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.loss import Loss
+
 
 class Effect(StrEnum):
     """What happens to a live migration."""
@@ -70,8 +72,8 @@ class Impact(Struct, frozen=True):
     start: Start = Start.WORKS
     stop: Stop = Stop.HARMLESS
     now: Now = Now.FINE
-    lost: str = ""
-    """What the start, the stop or a harmful migration loses. It completes "web loses …"."""
+    lost: Loss | None = None
+    """What the start, the stop or a harmful migration loses."""
 
     def __post_init__(self) -> None:
         if (self.start_loses or self.stop is Stop.LOSES_STATE) and not self.lost:

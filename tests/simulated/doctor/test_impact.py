@@ -28,14 +28,15 @@ from backends.model.findings import (
     Topic,
 )
 from backends.model.impact import AT_RISK, CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Impact, Start, Stop
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 from backends.operations.fixes.fitting import plan_fitting
 from support.operations.scene import living
 from support.storage.ceph import osd_answers
 
 NODES = ("alpha", "bravo", "charlie")
-AT_START = Impact(start=Start.LOSES_STATE, lost="its keys")
-AT_STOP = Impact(stop=Stop.LOSES_STATE, lost="its keys")
+AT_START = Impact(start=Start.LOSES_STATE, lost=Loss(LossKind.TPM))
+AT_STOP = Impact(stop=Stop.LOSES_STATE, lost=Loss(LossKind.TPM))
 
 
 class ThreeNodes(SimulatedBackend):
@@ -161,8 +162,8 @@ async def test_a_vm_starts_on_the_next_node_if_the_first_lacks_its_secret(
 async def test_the_audit_names_what_a_failover_loses(backend, impact):
     vm = first_fate(await audit(backend)).vm
     found = await audit_with(backend, finding(impact, vm=vm))
-    assert found.is_survived and first_fate(found).loses == ("its keys",)
-    assert summary(found, 0).endswith(f"but {vm} would lose its keys")
+    assert found.is_survived and first_fate(found).loses == ("the state of its TPM",)
+    assert summary(found, 0).endswith(f"but {vm} would lose the state of its TPM")
 
 
 @pytest.mark.parametrize(

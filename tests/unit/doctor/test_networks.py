@@ -46,7 +46,7 @@ def test_a_fault_of_a_network_counts_for_moves_to_that_node(bravo, seen, impact)
 
 def test_a_missing_port_group_costs_the_guest_its_vlan():
     (fault,) = faults(node(group="other"))
-    assert fault.effect is Effect.HARMS and "VLAN 100" in fault.impact.lost
+    assert fault.effect is Effect.HARMS and "VLAN 100" in str(fault.impact.lost)
 
 
 def test_the_agent_starts_a_network_but_creates_no_bridge_of_the_host():

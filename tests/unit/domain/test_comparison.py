@@ -65,7 +65,7 @@ def plug(xml, device):
 
 
 def losses(live, file):
-    return [each.lost for each in compare(parse_domain(live), parse_domain(file))]
+    return [str(each.lost or "") for each in compare(parse_domain(live), parse_domain(file))]
 
 
 def test_what_libvirt_adds_is_no_difference():

@@ -68,7 +68,7 @@ def _finding(finding: Finding) -> Document:
             "start": finding.impact.start.value,
             "stop": finding.impact.stop.value,
             "now": finding.impact.now.value,
-            "lost": finding.impact.lost or None,
+            "lost": str(finding.impact.lost) if finding.impact.lost else None,
         },
     }
 

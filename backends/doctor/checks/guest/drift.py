@@ -61,7 +61,7 @@ def _compare_file(context: CheckContext, vm: VM, node: str) -> Sequence[Differen
     for each, origin in find_origins(guest, file, evidence).items():
         # The image of a removed disk stays as it is. A TPM's state may be gone for good.
         is_intended = origin is Origin.FILE and (each.is_of_disk or not each.has_state)
-        differences.append(replace(each, lost="", has_state=False) if is_intended else each)
+        differences.append(replace(each, lost=None, has_state=False) if is_intended else each)
     return differences
 
 
@@ -183,7 +183,7 @@ def _list_further_losses(context: CheckContext, vm: VM) -> Iterator[tuple[str, D
     guest, own = domain(context, vm.id), stored.file_on(context, vm, vm.node or "")
     for node in context.targets(vm.id):
         if guest and (file := stored.file_on(context, vm, node)) and file is not own:
-            known = {"", *(each.lost for each in (compare(guest, own) if own else ()))}
+            known = {None, *(each.lost for each in (compare(guest, own) if own else ()))}
             yield from ((node, each) for each in compare(guest, file) if each.lost not in known)
 
 

@@ -19,6 +19,7 @@ from backends.doctor.resources import Resource
 from backends.domain.model import Domain
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, MIGRATION_RISKY, RUN_UNKNOWN, Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
 LINKS = Probe.of("device links", "ls", "/sys/class/net", is_quick=True)
@@ -131,7 +132,7 @@ def _compare_groups(
         seen = f"the network {name} has no port group {group}"
         why = f"libvirt connects the guest anyway, without {own or 'its settings'}"
         if own:
-            lost = f"its connection to {own}"
+            lost = Loss(LossKind.VLAN, source=own)
             state, impact = State.WRONG, Impact(Effect.HARMS, Start.LOSES_STATE, lost=lost)
     verb = "add" if other is None else "modify"
     update = f"net-update {shlex.quote(name)} {verb} portgroup XML-FILE --live --config"

@@ -22,6 +22,7 @@ from backends.model.cluster import VM
 from backends.model.commands import VIRSH
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import AT_RISK, HARMLESS, Impact, Start, Stop
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
 SERVICE = Probe(
@@ -123,7 +124,7 @@ def _report_save(context: CheckContext, node: str, name: str, vm: VM) -> Finding
     )
     if (guest := domain(context, vm.id)) and guest.is_running:
         return finding
-    impact = replace(AT_RISK, start=Start.LOSES_STATE, lost="its saved memory")
+    impact = replace(AT_RISK, start=Start.LOSES_STATE, lost=Loss(LossKind.SAVED_MEMORY))
     anywhere = tuple(MigrationPath(target=each) for each in context.hosts(vm.id))
     return replace(finding, impact=impact, paths=anywhere)
 

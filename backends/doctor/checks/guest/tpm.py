@@ -22,11 +22,12 @@ from backends.model.cluster import VM
 from backends.model.commands import VIRSH
 from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
 from backends.model.impact import Effect, Impact, Now, Start, Stop
+from backends.model.loss import Loss, LossKind
 from backends.model.text import all_of
 from backends.pacemaker.agents import ALTEEVE_SERVER
 
 ATTRIBUTE = "persistent_state='yes'"
-LOST = "the state of its TPM"
+LOST = Loss(LossKind.TPM)
 _CHECK = "TPM"
 _SINCE = (7, 0)
 _WHY = "libvirt deletes the TPM {}, and disks that it unlocks then need their recovery keys"
@@ -87,7 +88,7 @@ def _judge_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[Fin
         Start.LOSES_STATE if undefining else Start.WORKS,
         Stop.LOSES_STATE if transient or vm.node in undefining else Stop.HARMLESS,
         Now.AT_RISK,
-        LOST if transient or undefining else "",
+        LOST if transient or undefining else None,
     )
     yield Finding(
         Topic.DEVICES,

@@ -15,6 +15,7 @@ from backends.domain.model import Disk
 from backends.model.cluster import VM
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import DATA_UNKNOWN, Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
 SIZES = "storage backing files"
@@ -60,7 +61,9 @@ def judge(
             yield doubt
         elif own and other and own != other:
             seen = f"{disk.target}: {disk.path} has {other} bytes, but {own} on {home}"
-            impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=f"the data of {disk.target}")
+            impact = Impact(
+                Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.DISK_DATA, disk.target)
+            )
             yield replace(
                 doubt, state=State.WRONG, seen=seen, impact=impact, code=Code.DISK_DIFFERS
             )

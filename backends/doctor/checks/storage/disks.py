@@ -35,6 +35,7 @@ from backends.model.impact import (
     Impact,
     Start,
 )
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
 PLACES = "storage places"
@@ -184,7 +185,11 @@ def _of_disk(
         findings = _of_path(context, vm, resource, disk, storage, where)
     for finding in findings:
         if disk.optional and finding.impact == CANNOT_RUN:
-            impact = replace(CANNOT_RUN, start=Start.LOSES_STATE, lost=f"its disk {disk.target}")
+            impact = replace(
+                CANNOT_RUN,
+                start=Start.LOSES_STATE,
+                lost=Loss(LossKind.DEVICE, f"disk {disk.target}"),
+            )
             finding = replace(finding, impact=impact)
         yield finding
 
@@ -312,7 +317,7 @@ def _of_read_only(vm: VM, disk: Disk, there: Mapping[str, PathInfo]) -> Iterator
 
 def _of_local(vm: VM, resource: Resource, disk: Disk, seen: str, *, has_copy: bool) -> Finding:
     """Report a local disk. `has_copy`: whether another node has a file of the same name."""
-    lost = f"what was written to its local disk {disk.target}"
+    lost = Loss(LossKind.LOCAL_WRITES, disk.target)
     impact = Impact(Effect.SENDING_FAILS, Start.LOSES_STATE, lost=lost) if has_copy else CANNOT_RUN
     fixes, away = _to_shared(vm, resource, disk), (MigrationPath(source=vm.node),)
     return _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, impact=impact, paths=away)
@@ -353,7 +358,7 @@ def _of_sharing(
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
         fixes = _stable_path(vm, resource, disk, home)
-        impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=f"the data of {disk.target}")
+        impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.DISK_DATA, disk.target))
         differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=impact)
         yield replace(differs, code=Code.DISK_DIFFERS)
     elif how is Sharing.LOCAL:

@@ -44,6 +44,7 @@ from backends.model.impact import (
     Now,
     Start,
 )
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet
 from backends.model.text import all_of, with_label, with_reason
@@ -70,7 +71,7 @@ _AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
 _RESYNCING = Impact(Effect.RISKY, now=Now.AT_RISK)
 _UNUSABLE = Impact(Effect.SENDING_FAILS, Start.FAILS, now=Now.AT_RISK)
 _DIVERGED = Impact(
-    Effect.HARMS, Start.WRONG_DATA, now=Now.AT_RISK, lost="the writes that were not replicated"
+    Effect.HARMS, Start.WRONG_DATA, now=Now.AT_RISK, lost=Loss(LossKind.UNREPLICATED_WRITES)
 )
 
 

@@ -28,25 +28,26 @@ from backends.domain.model import Domain, StateKind
 from backends.model.cluster import VM
 from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 from backends.model.text import all_of
 
 _CHECK = "guest state"
 _TEXTS = {
-    StateKind.NVRAM: ("its UEFI variables", "it has lost its boot entries and keys"),
+    StateKind.NVRAM: (LossKind.UEFI_VARIABLES, "it has lost its boot entries and keys"),
     StateKind.TPM: (
-        "the state of its TPM",
+        LossKind.TPM,
         "its TPM is empty or outdated, so disks that it unlocks stay locked",
     ),
-    StateKind.NVDIMM: ("the content of its NVDIMM", "its persistent memory has other content"),
-    StateKind.PSTORE: ("its crash log", "the records of its last crashes are gone"),
+    StateKind.NVDIMM: (LossKind.NVDIMM, "its persistent memory has other content"),
+    StateKind.PSTORE: (LossKind.CRASH_LOG, "the records of its last crashes are gone"),
 }
 
 
 class GuestFile(Struct, frozen=True):
     """A file or directory of a guest. `lost` says what happens if the guest starts without it."""
 
-    what: str
+    what: Loss
     path: str
     lost: str
     returns: bool = False
@@ -67,14 +68,14 @@ def _of_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[GuestF
         yield from _of_domain(domain)
     if vm.node and (snapshot := resource.parameters.get("snapshot")):
         lost = "it boots, instead of resuming where it was saved"
-        yield GuestFile("the file it is saved to (snapshot)", snapshot, lost, returns=True)
+        yield GuestFile(Loss(LossKind.SAVE_FILE), snapshot, lost, returns=True)
 
 
 def _of_domain(domain: Domain) -> Iterator[GuestFile]:
     for each in domain.state:
         if each.path:
             what, lost = _TEXTS[each.kind]
-            yield GuestFile(what, each.path, lost, kind=each.kind)
+            yield GuestFile(Loss(what), each.path, lost, kind=each.kind)
 
 
 def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
