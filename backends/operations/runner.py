@@ -75,6 +75,7 @@ async def safe_path(
             adopted=adopted,
             bans=proposal.bans,
             losses=consent.losses,
+            restarting=proposal.restarting,
         )
         if proposal.is_urgent and proposal.stopped:  # A rescue cannot turn back once it has begun.
             await run.require_accepted_losses(proposal.actions, URGENT_WITHIN_S)

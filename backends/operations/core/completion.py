@@ -79,7 +79,10 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
-    proposal = add_overview(cluster, await _add_losses(_add_risks(cluster, proposal)))
+    proposal = await _add_losses(_add_risks(cluster, proposal))
+    if proposal.refusal is not None:
+        return add_refused_rows(proposal)
+    proposal = add_overview(cluster, proposal)
     return replace(
         proposal,
         warnings=tuple(dict.fromkeys((*proposal.warnings, *audit.warnings))),
@@ -354,7 +357,7 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
 
 
 async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
-    """Add what guests lose when they stop, start or move."""
+    """Add what guests lose when they stop, start or move. Refuse a stop for a failing start."""
     within_s = URGENT_WITHIN_S if draft.is_urgent else WITHIN_S
     losses = await find_losses(
         draft.context.backend,
@@ -363,7 +366,10 @@ async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
         draft.facts.report,
         within_s,
         returning=draft.in_turns,
+        restarting=draft.restarting,
     )
+    if losses.refusal is not None and not draft.is_urgent:
+        return replace(draft, refusal=losses.refusal)
     return replace(
         draft,
         losses=(*draft.losses, *losses.known),

@@ -13,8 +13,8 @@ from backends.backend import Backend
 from backends.doctor.advice import failures
 from backends.model.cluster import LOST, Cluster
 from backends.model.errors import Refused, VmferryError
-from backends.model.findings import Code, Doubt, Finding, Report, StateLoss
-from backends.model.impact import Effect, Start
+from backends.model.findings import Code, Doubt, Finding, Report, State, StateLoss, Topic
+from backends.model.impact import HARMLESS, Effect, Start
 from backends.model.plan import Action, ActionKind, Unchecked
 from backends.operations.core.facts import find_moves
 from backends.operations.core.steps import require_vm
@@ -45,7 +45,9 @@ class Losses(Struct, frozen=True):
     known: tuple[GuestLoss, ...] = ()
     not_checked: tuple[Unchecked, ...] = ()
     warnings: tuple[str, ...] = ()
-    """About guests that could not be started again where they stop."""
+    """About devices that a start drops, and guests that may not start again where they stop."""
+    refusal: str | None = None
+    """Names the guests that would be stopped for a start that is sure to fail."""
 
 
 class _Trip(Struct, frozen=True):
@@ -54,6 +56,8 @@ class _Trip(Struct, frozen=True):
     vm: str
     source: str
     targets: tuple[str, ...]
+    migrates: bool = False
+    """Whether it stops only if its live migration fails."""
 
 
 async def find_losses(
@@ -64,15 +68,18 @@ async def find_losses(
     within_s: float = WITHIN_S,
     *,
     returning: bool = False,
+    restarting: Collection[str] = (),
 ) -> Losses:
     """Ask the nodes what is lost by these actions, which stop the guests of `stopped`.
 
     `last`: an earlier report. What it has found still counts where a node does not answer.
     `returning`: whether the VMs that migrate come back later.
+    `restarting`: the VMs that a later write starts again on their nodes.
     """
     cluster, within_s = backend.cluster, backend.limit_s(within_s)
     killed = await find_killed_domains(backend, actions)
-    stops = await _judge_stops(backend, [*_list_stops(cluster, stopped, actions)], last, within_s)
+    trips = [*_list_stops(cluster, stopped, actions, restarting)]
+    stops = await _judge_stops(backend, trips, _find_unready(cluster, actions), last, within_s)
     starts = await _judge_starts(backend, [*_list_starts(cluster, actions)], within_s)
     unmanaged = (
         GuestLoss(name, "its unsaved data, and stays down", f"it has no resource, and {why}")
@@ -80,7 +87,12 @@ async def find_losses(
     )
     by_moves = _judge_moves(cluster, actions, last, returning=returning)
     known = {each.summary: each for each in (*unmanaged, *by_moves, *stops.known, *starts.known)}
-    return Losses(tuple(known.values()), (*stops.not_checked, *starts.not_checked), stops.warnings)
+    return Losses(
+        tuple(known.values()),
+        (*stops.not_checked, *starts.not_checked),
+        stops.warnings,
+        stops.refusal,
+    )
 
 
 def require_accepted(losses: Collection[GuestLoss], accepted: Collection[str]) -> None:
@@ -100,13 +112,34 @@ def is_start_at_home(cluster: Cluster, action: Action) -> bool:
 
 
 def _list_stops(
-    cluster: Cluster, stopped: Collection[str], actions: Sequence[Action]
+    cluster: Cluster,
+    stopped: Collection[str],
+    actions: Sequence[Action],
+    restarting: Collection[str],
 ) -> Iterator[_Trip]:
     """Yield the guests that stop. One that has already ended has nothing more to lose."""
     for vm in filter(None, map(cluster.vm, stopped)):
         if vm.node and _is_up(cluster, vm.node) and not vm.missing:
-            own = (each for each in actions if each.resource == vm.id and not each.is_blocked)
-            yield _Trip(vm.id, vm.node, tuple(dict.fromkeys(a.target for a in own if a.target)))
+            own = [each for each in actions if each.resource == vm.id and not each.is_blocked]
+            targets = tuple(dict.fromkeys(each.target for each in own if each.target))
+            if not targets and vm.id in restarting:
+                targets = (vm.node,)
+            migrates = {each.kind for each in own} == {ActionKind.MIGRATE}
+            yield _Trip(vm.id, vm.node, targets, migrates)
+
+
+def _find_unready(cluster: Cluster, actions: Sequence[Action]) -> set[str]:
+    """Return the nodes on which Pacemaker first starts what a guest may need, such as a mount."""
+    nodes = set()
+    for action in actions:
+        resource = cluster.resource(action.primitive)
+        if cluster.vm(action.resource) or (resource and resource.is_fence_device):
+            continue
+        if action.target:
+            nodes.add(action.target)
+        elif action.kind is ActionKind.PROMOTE and action.source:
+            nodes.add(action.source)
+    return nodes
 
 
 def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
@@ -143,17 +176,27 @@ def _judge_moves(
 
 
 async def _judge_stops(
-    backend: Backend, trips: Sequence[_Trip], last: Report, within_s: float
+    backend: Backend,
+    trips: Sequence[_Trip],
+    unready: Collection[str],
+    last: Report,
+    within_s: float,
 ) -> Losses:
     if not trips:
         return Losses()
     # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.stops import check_stops
+    from backends.doctor.stops import PlannedStart, check_stops
 
+    starts = [
+        PlannedStart(trip.vm, node, is_ready=node == trip.source or node not in unready)
+        for trip in trips
+        if not trip.migrates
+        for node in trip.targets
+    ]
     report, failure = _NO_REPORT, None
     try:
         async with asyncio.timeout(within_s):
-            report = await check_stops(backend, _homes(trips), _targets(trips))
+            report = await check_stops(backend, _homes(trips), _targets(trips), starts)
     except (TimeoutError, VmferryError) as error:
         failure = _describe_failure(error, within_s)
     losses: list[StateLoss] = []
@@ -169,13 +212,34 @@ async def _judge_stops(
             needs_consent = bool(trip.targets and (failure or _is_late(doubts)))
             what = f"what {trip.vm} loses when it stops"
             not_checked.append(Unchecked(what, failure or doubts[0].seen, needs_consent))
-    warnings = (
-        f"{trip.vm} may not start again: {fault.seen}"
-        for trip in trips
-        if {*trip.targets} <= {trip.source}
-        for fault in report.start_failures(trip.vm, trip.source, trip.source)
-    )
-    return Losses(tuple(map(_convert, losses)), tuple(not_checked), tuple(warnings))
+        else:
+            not_checked += _list_unchecked_starts(report, trip)
+    warnings = tuple(each for trip in trips for each in _warn_of_next_start(report, trip))
+    refusal = _describe_failing_starts(report.failing_starts)
+    return Losses(tuple(map(_convert, losses)), tuple(not_checked), warnings, refusal)
+
+
+def _list_unchecked_starts(report: Report, trip: _Trip) -> Iterator[Unchecked]:
+    for node in trip.targets:
+        for doubt in report.restart_doubts(trip.vm, trip.source, node):
+            if doubt.topic is Topic.RESOURCE and doubt.state is State.UNKNOWN:
+                yield Unchecked(f"whether {trip.vm} can start on {node}", doubt.seen)
+
+
+def _warn_of_next_start(report: Report, trip: _Trip) -> Iterator[str]:
+    for each in report.affecting(trip.vm):
+        if each.code is Code.DRIFT and each.impact == HARMLESS:
+            yield f"{trip.vm} differs from its definition: {each.seen}"
+    if {*trip.targets} <= {trip.source} and trip.vm not in report.failing_starts:
+        for fault in report.start_failures(trip.vm, trip.source, trip.source):
+            yield f"{trip.vm} may not start again: {fault.seen}"
+
+
+def _describe_failing_starts(reasons: Mapping[str, str]) -> str | None:
+    if not reasons:
+        return None
+    faults = "; ".join(f"{vm} could not start again, since {why}" for vm, why in reasons.items())
+    return f"{faults}. Correct that first, or shut down with `vmferry stop {','.join(reasons)}`"
 
 
 async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: float) -> Losses:

@@ -188,6 +188,12 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """The part of it that stops no guest and overfills no node."""
 
     @property
+    def restarting(self) -> tuple[str, ...]:
+        """The guests that it stops, and starts again. A rolling reboot does so with all of them."""
+        started = {each.resource for each in self.actions if each.target and not each.is_blocked}
+        return tuple(vm for vm in self.stopped if self.in_turns or vm in started)
+
+    @property
     def duration_s(self) -> float | None:
         """The forecast for all its live migrations. After each turn, the VMs come back."""
         total_s, ways = self.outlook.total_s, 2 if self.in_turns else 1

@@ -142,6 +142,8 @@ class Run(Sender, frozen=True, kw_only=True):
     """The VMs whose plan says that the target has too little memory."""
     losses: Collection[str] = ()
     """The losses of state that the operator has accepted, as `GuestLoss.summary`."""
+    restarting: Collection[str] = ()
+    """The VMs that are stopped by one write, and started again by a later one."""
     terms: MigrationTerms = DEFAULT_TERMS
     forecasts: tuple[Estimate, ...] = ()
     """The plan's measurements, so that a migration gets the tuning that the plan has shown."""
@@ -360,11 +362,15 @@ class Run(Sender, frozen=True, kw_only=True):
         self, actions: Sequence[Action], within_s: float = WITHIN_S
     ) -> None:
         """Ask the nodes what guests would lose by these actions now. Raises `Refused` if that is
-        more than the operator has accepted."""
+        more than the operator has accepted, or if one is stopped for a start that cannot work."""
         # The stop has already lost whatever such a start lacks. A refusal would only keep it down.
         judged = [each for each in actions if not is_start_at_home(self.cluster, each)]
         stopped = stopped_guests(self.cluster, actions)
-        losses = await find_losses(self.backend, stopped, judged, within_s=within_s)
+        losses = await find_losses(
+            self.backend, stopped, judged, within_s=within_s, restarting=self.restarting
+        )
+        if losses.refusal is not None:
+            raise Refused(losses.refusal)
         require_accepted(losses.known, self.losses)
         if not {*stopped} <= {*self.unchecked}:
             require_checked(losses.not_checked)

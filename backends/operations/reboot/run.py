@@ -352,7 +352,8 @@ class _Round:
         if isinstance(change, str):
             raise Refused(change)
         async with self._supervise(change.commands) as run:
-            await make_change(run, change, confirmed=confirmed)
+            restarting = self._reboot.shut_down  # A resumed run has no proposal that names them.
+            await make_change(replace(run, restarting=restarting), change, confirmed=confirmed)
 
     async def _send_reboot(self, node: str) -> None:
         """Reboot the node, if nothing runs there and no other node is out of service."""

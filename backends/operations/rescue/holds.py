@@ -179,13 +179,17 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
     if not holds:
         return
     names = all_of(hold.resource for hold in holds)
-    own = [commands.restore_maintenance(intent.vm, intent.maintenance)]
-    ends = " and ".join(map(str, [*(hold.end for hold in holds), *(own if problem else ())]))
     run.entry.close("left in maintenance")
     left = f"the maintenance mode of {names} was not ended, because that would endanger a guest"
-    raise WorkflowFailed(
-        f"{problem}; {left}" if problem else left, fix=f"once that is safe, run: {ends}"
-    )
+    if problem:
+        raise WorkflowFailed(f"{problem}; {left}", fix=advise_recovery(intent.vm))
+    ends = " and ".join(str(hold.end) for hold in holds)
+    raise WorkflowFailed(left, fix=f"once that is safe, run: {ends}")
+
+
+def advise_recovery(vm: str) -> str:
+    """Say how to end a guard. Without a new probe, Pacemaker might start the guest twice."""
+    return f"fix the cause, then run `vmferry abort {vm}`"
 
 
 def remaining_holds(run: Run) -> list[Hold]:

@@ -46,6 +46,7 @@ from backends.operations.core.steps import (
 from backends.operations.core.waiter import SHOWN_WITHIN_S
 from backends.operations.rescue.absence import fenced_nodes, has_died
 from backends.operations.rescue.holds import (
+    advise_recovery,
     begin_holds,
     end_holds,
     find_arrived,
@@ -383,7 +384,7 @@ async def _require_harmless(
             )
             require_no_holds(run, intent, problem)
             run.entry.close(f"left in maintenance: {answer.why}")
-            raise WorkflowFailed(problem, fix=f"once that is safe, run: {own.end}")
+            raise WorkflowFailed(problem, fix=advise_recovery(vm.id))
         if said != (said := answer.why):
             run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
         await asyncio.sleep(STARTS_WITHIN_S / 10)
