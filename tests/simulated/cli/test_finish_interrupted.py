@@ -146,3 +146,14 @@ def test_asked_on_a_terminal_enter_finishes_it_and_no_leaves_it(home: Path) -> N
             terminal.type(typed)
             assert terminal.end() == 0
         assert opened(home) == left
+
+
+def test_abort_does_not_wait_for_the_other_moves_of_an_interrupted_run(vmferry, journal):
+    backend = calm()
+    leave_open(backend, journal, "web2", "charlie")
+    leave_open(backend, journal, "web1", "bravo")
+    backend.world.guest("web1").memory_bytes = 32 << 30
+    backend.world.advance(2)
+    ended = vmferry("abort", "web1", "--yes", on=backend)
+    assert ended.code == 0 and "web1" in on(backend, "alpha"), ended.err
+    assert "moving web2" in vmferry("clear", "web1", "--yes", on=backend).err

@@ -6,8 +6,9 @@ import asyncio
 from functools import partial
 
 from backends.backend import Backend
-from backends.journal.intents import MoveIntent, SupervisionIntent
+from backends.journal.intents import MoveIntent, RescueIntent, SupervisionIntent
 from backends.journal.store import Journal, JournalEntry
+from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.operations.fixes.deferred import waiting
 from backends.operations.resume import describe, find_interrupted, resume
@@ -51,6 +52,9 @@ async def finish_interrupted(
         elif except_moves_of and _is_aborted(entry, except_moves_of):
             printer.print_text(f"an earlier run was {what}")
             spared.append(entry)
+        elif except_moves_of and _would_delay_abort(backend.cluster, entry, except_moves_of):
+            entry.release()
+            printer.print_text(f"an earlier run was {what}: the next command finishes that")
         elif await _granted(what, printer, yes=yes):
             await finish_entry(backend, entry, printer)
         else:
@@ -66,6 +70,13 @@ def _is_aborted(entry: JournalEntry, vm: str) -> bool:
     return isinstance(intent, SupervisionIntent) or (
         isinstance(intent, MoveIntent) and intent.vm == vm
     )
+
+
+def _would_delay_abort(cluster: Cluster, entry: JournalEntry, vm: str) -> bool:
+    """Return whether finishing this would wait for the very migration that is to be aborted."""
+    if isinstance(entry.intent, RescueIntent) and entry.intent.vm == vm:
+        return False  # An earlier abort has the same goal.
+    return cluster.migration(vm) is not None
 
 
 async def _is_of_this_cluster(what: str) -> bool:
