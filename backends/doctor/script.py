@@ -28,6 +28,8 @@ from backends.model.shell import TEMPORARY_DIRECTORY
 
 MOST_BYTES = 4 << 20
 """The limit for each output stream of a probe."""
+_HOLE_BYTES = 64 << 30
+"""Far more than any log that a tool appends to."""
 _GRACE_S = 2
 _MORE_EACH_TICK = 2
 _MOUNT_S = 4
@@ -43,7 +45,20 @@ read -r began _ </proc/uptime || began=0
 {TEMPORARY_DIRECTORY}
 ticks=0
 trap 'ticks=$((ticks + 1))' ALRM
-ulimit -c 0; ulimit -f {MOST_BYTES // 512}
+ulimit -c 0
+"""
+
+# `ulimit -f` ends a probe that would fill the node's memory, and costs no process, as pipes to
+# head(1) would. But it holds for all files, and tools such as glfsheal append to large logs. So the
+# limit is huge, and each output file begins with a hole that takes no space and ends just below it.
+# If the login has a lower limit of its own, that one holds, and the files have no hole.
+_OUTPUTS = r"""hole=0
+: >"$dir/hole"
+if ulimit -f {blocks} 2>/dev/null; then
+  hole={hole} n=0 files=hole
+  while [ $n -lt {count} ]; do files="$files $n.out $n.err" n=$((n + 1)); done
+  (cd "$dir" && exec truncate -s $hole $files) || exit
+fi
 """
 
 # A healthy node runs mktemp and nproc within one step of /proc/uptime.
@@ -76,7 +91,7 @@ while IFS=/ read -r _ _ pid link; do
   [ -d "/proc/${group%% *}" ] || stuck="$stuck$pid/${link##*/} "
 done <"$dir/left" 2>/dev/null
 skip() {
-  : >"$dir/$1.out"; printf '%s\n' "$3" >"$dir/$1.err"; echo "$2" >"$dir/$1.rc"
+  : >>"$dir/$1.out"; printf '%s\n' "$3" >>"$dir/$1.err"; echo "$2" >"$dir/$1.rc"
   return 1
 }
 start() {
@@ -86,7 +101,7 @@ start() {
     return
   esac
   {
-    $launch timeout -k 1 "$3" sh -c "$4" <>"$dir/$2.probe" >"$dir/$1.out" 2>"$dir/$1.err"
+    $launch timeout -k 1 "$3" sh -c "$4" <>"$dir/$2.probe" >>"$dir/$1.out" 2>>"$dir/$1.err"
     echo $? >"$dir/$1.rc"
   } >/dev/null 2>&1 &
   running="$running$1:$! "
@@ -177,13 +192,13 @@ while [ $n -lt {count} ]; do
   n=$((n + 1))
 done
 echo
-wc -c $finished /dev/null /dev/null
-cat $finished /dev/null
+wc -c $finished hole /dev/null
+tail -q -c +$((hole + 1)) $finished /dev/null
 }}
 main
 """
-# One `wc` and one `cat` for all files: a process for each file would be more than half of what the
-# script costs a node. With two files or more, `wc` ends with their total.
+# One `wc` and one `tail` for all files: a process for each file would be more than half of what
+# the script costs a node. With two files or more, `wc` ends with their total.
 
 _STATUSES = re.compile(rb"((?:(?:none|\d+) )*)\n")
 _SIZES = re.compile(rb"((?: *\d+ \S+\n)*?) *\d+ total\n")
@@ -205,7 +220,9 @@ def script(probes: Sequence[Probe], slowness: int = 1) -> bytes:
         grace=_GRACE_S,
     )
     tail = _TAIL.format(ticks=ceil((longest + _GRACE_S) / tick_s) + 1, count=len(probes))
-    return "".join((_HEAD, ticks, listed, _JOBS, mounts, _EACH, tail)).encode()
+    blocks = (_HOLE_BYTES + MOST_BYTES) // 512
+    outputs = _OUTPUTS.format(blocks=blocks, hole=_HOLE_BYTES, count=len(probes))
+    return "".join((_HEAD, ticks, outputs, listed, _JOBS, mounts, _EACH, tail)).encode()
 
 
 def _list_words(probe: Probe, limit_s: int) -> str:
@@ -228,7 +245,9 @@ def parse(answer: bytes, probes: Sequence[Probe]) -> dict[str, ProbeResult]:
     sizes = _SIZES.match(answer, statuses.end()) if statuses else None
     if statuses is None or sizes is None:
         return outputs
-    lengths = (int(line.split()[0]) for line in sizes[1].splitlines())
+    files = {name: int(size) for size, name in map(bytes.split, sizes[1].splitlines())}
+    hole = files.pop(b"hole", 0)
+    lengths = (max(0, size - hole) for size in files.values())
     start = sizes.end()
     for probe, status in zip(probes, statuses[1].split(), strict=False):
         if status == b"none":

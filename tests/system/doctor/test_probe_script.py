@@ -74,9 +74,26 @@ async def test_a_probe_that_hangs_is_alone_without_an_answer(host: LocalHost) ->
         assert not outputs[name].answered, name
 
 
-async def test_endless_output_is_cut_off(host: LocalHost) -> None:
-    outputs = await ask(host, Probe("yes", "yes", limit_s=2), Probe("other", "echo there"))
-    assert 0 < len(outputs["yes"].stdout) <= 2 * one_round.MOST_BYTES
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+async def test_a_tool_can_append_to_a_large_log_of_its_own(host, shell, tmp_path):
+    (tmp_path / "log").write_bytes(bytes(3 * one_round.MOST_BYTES))
+    outputs = await ask(host, Probe("tool", f"echo >>{tmp_path}/log && echo healed"), shell=shell)
+    assert outputs["tool"] == ProbeResult(0, "healed\n")
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+async def test_a_login_with_a_limit_on_file_sizes_gets_its_answers(host, shell):
+    limited = ("prlimit", "--fsize=1000000", "setpriv", "--bounding-set=-sys_resource", *shell)
+    outputs = await ask(host, Probe("one", "echo 1"), shell=limited)
+    assert outputs["one"] == ProbeResult(0, "1\n")
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+async def test_endless_output_is_cut_off(host, shell):
+    outputs = await ask(
+        host, Probe("yes", "yes", limit_s=2), Probe("other", "echo there"), shell=shell
+    )
+    assert len(outputs["yes"].stdout) == one_round.MOST_BYTES
     assert not outputs["yes"].ok
     assert outputs["other"].stdout == "there\n"
 
