@@ -33,7 +33,6 @@ ASSEMBLED = {
 
 MEANT = {
     "backends.audit.boot": "2012,2046",  # a word for each unit
-    "backends.clusters.hypervisor.virsh": "2064",  # the trap is for the present $!
     "backends.clusters.live.polling": "3045",  # `read -t` only in bash
     "backends.doctor.checks.guest.cpu": "2093",  # WORDS ends no here-document
     "backends.doctor.checks.network.certificate_files": "2086",  # a list of files
