@@ -19,7 +19,9 @@ import msgspec
 from backends.journal.fingerprint import Fingerprint
 from backends.journal.intents import KINDS, Evacuee, Intent, SupervisionIntent, UnknownIntent
 from backends.journal.old_commands import parse_line, parse_words
+from backends.journal.old_losses import parse_losses
 from backends.model.change import Hold
+from backends.model.consent import AcceptedLoss
 from backends.model.meaning import Meaning
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -59,7 +61,7 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """VMs, and the nodes where they were."""
     accepted: tuple[str, ...] = ()
     """The problems that the operator has accepted, as `Problem.key`."""
-    losses: tuple[str, ...] = ()
+    losses: tuple[AcceptedLoss, ...] = msgspec.field(default=(), name="accepted_losses")
     """The losses of state that the operator has accepted when continuing a rolling reboot."""
     blocked: tuple[BlockedOperation, ...] = ()
     """Of earlier versions: the operations that have `on-fail=block` or tuning until the end."""
@@ -170,6 +172,9 @@ def _read_line(line: bytes) -> Header | Entry | str:
     """Return the parsed line, or why it cannot be parsed."""
     try:
         fields = msgspec.json.decode(line, type=dict[str, Any])
+        if sentences := fields.get("losses"):
+            losses = parse_losses(msgspec.convert(sentences, list[str]))
+            fields["accepted_losses"] = msgspec.to_builtins(losses)
         if fields.get("type") == "intent":
             if b'"argv"' in line:
                 _add_meanings(fields)

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from backends.journal.fingerprint import Fingerprint, Recorded
 from backends.model.change import ChangeKind, Step
 from backends.model.cluster import Constraint
-from backends.model.consent import MigrationTerms
+from backends.model.consent import AcceptedLoss, MigrationTerms
 from backends.model.plan import Command
 from backends.model.reboot import RollingReboot
 
@@ -46,7 +46,7 @@ class Intent(Struct, frozen=True, kw_only=True):
     """Of the cluster when it began; `None` in format 1."""
     confirmed: tuple[str, ...] = ()
     """The VMs whose guests may be stopped, as the operator confirmed."""
-    losses: tuple[str, ...] = ()
+    losses: tuple[AcceptedLoss, ...] = field(default=(), name="accepted_losses")
     """The losses of state that the operator has accepted."""
     terms: MigrationTerms | None = None
     """`None` up to release 0.3.0."""

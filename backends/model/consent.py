@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from backends.model.loss import Loss
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+
+
+class AcceptedLoss(Struct, frozen=True):
+    guest: str
+    """A VM, or a domain without a resource."""
+    lost: Loss
 
 
 class Risk(Struct, frozen=True):

@@ -46,7 +46,8 @@ def list_losses(name: str, risks: Sequence[Finding]) -> Iterator[GuestLoss]:
     for each in risks:
         lost, when = each.impact.lost, "a failover" if each.paths else "a later stop"
         seen = each.seen.removeprefix(f"{lost}: ")
-        yield GuestLoss(name, f"{lost} at {when}", f"{seen}; {each.why}")
+        if lost is not None:
+            yield GuestLoss(name, lost, f"{seen}; {each.why}", f"at {when}")
 
 
 def describe_remedy(

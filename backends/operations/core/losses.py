@@ -12,9 +12,11 @@ from backends.analysis.pauses import may_have_arrived_paused, stays_paused
 from backends.backend import Backend
 from backends.doctor.advice import failures
 from backends.model.cluster import LOST, Cluster
+from backends.model.consent import AcceptedLoss
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report, State, StateLoss, Topic
 from backends.model.impact import HARMLESS, Effect, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, Unchecked
 from backends.operations.core.facts import find_moves
 from backends.operations.core.steps import require_vm
@@ -29,12 +31,22 @@ class GuestLoss(Struct, frozen=True):
     """What a guest loses. `guest` is a VM, or a domain without a resource."""
 
     guest: str
-    what: str
+    lost: Loss
     why: str
+    when: str = ""
+    """Such as `at a failover`, if the operation itself does not cause the loss."""
+
+    @property
+    def accepted(self) -> AcceptedLoss:
+        """The consent that covers this loss."""
+        return AcceptedLoss(self.guest, self.lost)
+
+    @property
+    def what(self) -> str:
+        return f"{self.lost} {self.when}".rstrip()
 
     @property
     def summary(self) -> str:
-        """Return the sentence to which the operator consents. The journal keeps it."""
         return f"{self.guest} loses {self.what}"
 
     def __str__(self) -> str:
@@ -82,11 +94,11 @@ async def find_losses(
     stops = await _judge_stops(backend, trips, _find_unready(cluster, actions), last, within_s)
     starts = await _judge_starts(backend, [*_list_starts(cluster, actions)], within_s)
     unmanaged = (
-        GuestLoss(name, "its unsaved data, and stays down", f"it has no resource, and {why}")
+        GuestLoss(name, Loss(LossKind.KILLED), f"it has no resource, and {why}")
         for name, why in killed.items()
     )
     by_moves = _judge_moves(cluster, actions, last, returning=returning)
-    known = {each.summary: each for each in (*unmanaged, *by_moves, *stops.known, *starts.known)}
+    known = {each.accepted: each for each in (*unmanaged, *by_moves, *stops.known, *starts.known)}
     return Losses(
         tuple(known.values()),
         (*stops.not_checked, *starts.not_checked),
@@ -95,9 +107,9 @@ async def find_losses(
     )
 
 
-def require_accepted(losses: Collection[GuestLoss], accepted: Collection[str]) -> None:
-    """Raise `Refused` unless the summary of each loss is among the `accepted` ones."""
-    if missing := [str(each) for each in losses if each.summary not in accepted]:
+def require_accepted(losses: Collection[GuestLoss], accepted: Collection[AcceptedLoss]) -> None:
+    """Raise `Refused` unless each loss is among the `accepted` ones."""
+    if missing := [str(each) for each in losses if each.accepted not in accepted]:
         raise Refused(
             f"a loss of state was not confirmed: {'; '.join(missing)}",
             fix="see `vmferry doctor`, or confirm it in a new plan",
@@ -168,7 +180,7 @@ def _judge_moves(
         vm, is_live = require_vm(cluster, move.resource), move.kind is ActionKind.MIGRATE
         if is_live and stays_paused(vm) and (returning or may_have_arrived_paused(vm)):
             why = "that can happen when a paused guest migrates a second time: resume it first"
-            yield GuestLoss(vm.id, "its unsaved data if QEMU crashes", why)
+            yield GuestLoss(vm.id, Loss(LossKind.CRASH), why)
         for each in failures(report, move):
             impact = each.impact
             if impact.migration is Effect.HARMS and impact.lost and (is_live or impact.start_loses):
@@ -276,7 +288,7 @@ def _is_late(doubts: Sequence[Finding]) -> bool:
 
 
 def _convert(loss: StateLoss) -> GuestLoss:
-    return GuestLoss(loss.vm, loss.what, loss.finding.seen.removeprefix(f"{loss.what}: "))
+    return GuestLoss(loss.vm, loss.lost, loss.finding.seen.removeprefix(f"{loss.what}: "))
 
 
 def _homes(trips: Sequence[_Trip]) -> Mapping[str, str]:

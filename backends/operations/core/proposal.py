@@ -13,7 +13,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.audit import Audit, PlannedMoves
 from backends.model.cluster import VM, CibVersion, Cluster
-from backends.model.consent import DEFAULT_TERMS, MigrationTerms
+from backends.model.consent import DEFAULT_TERMS, AcceptedLoss, MigrationTerms
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, Editable, NodeRow, Overview, PlanEdits, Row
@@ -74,8 +74,7 @@ class Consent(Struct, frozen=True):
 
     stopped: tuple[str, ...] = ()
     unchecked: bool = False
-    losses: tuple[str, ...] = ()
-    """Each is a `GuestLoss.summary`."""
+    losses: tuple[AcceptedLoss, ...] = ()
     overfilled: tuple[str, ...] = ()
 
 
@@ -201,7 +200,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
 
     @property
     def full_consent(self) -> Consent:
-        losses = tuple(each.summary for each in self.losses)
+        losses = tuple(each.accepted for each in self.losses)
         return Consent(self.stopped, self.needs_unchecked, losses, self.overfilled)
 
     @property

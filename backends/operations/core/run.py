@@ -26,7 +26,7 @@ from backends.journal.store import Intent, Journal
 from backends.model import commands as build
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
-from backends.model.consent import DEFAULT_TERMS, MigrationTerms
+from backends.model.consent import DEFAULT_TERMS, AcceptedLoss, MigrationTerms
 from backends.model.effects import begins_maintenance, meta_changed_by, moved_by
 from backends.model.errors import (
     Outdated,
@@ -140,8 +140,8 @@ class Run(Sender, frozen=True, kw_only=True):
     """Further VMs whose migration is tried even if it is expected to fail."""
     overcommitted: Collection[str] = ()
     """The VMs whose plan says that the target has too little memory."""
-    losses: Collection[str] = ()
-    """The losses of state that the operator has accepted, as `GuestLoss.summary`."""
+    losses: Collection[AcceptedLoss] = ()
+    """The losses of state that the operator has accepted."""
     restarting: Collection[str] = ()
     """The VMs that are stopped by one write, and started again by a later one."""
     terms: MigrationTerms = DEFAULT_TERMS
