@@ -10,27 +10,30 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, probes
 from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
 from backends.journal.intents import EvacuationIntent, MoveIntent
 from backends.journal.store import Journal, Note
 from backends.model import commands
-from backends.model.errors import WorkflowFailed
+from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.replace import replace
 from backends.operations.core.marks import new_owner
 from backends.operations.core.proposal import Context
+from backends.operations.power.start import StartOptions, propose_start
 from backends.operations.reboot.proposal import propose_rest
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.patches import apply_patch
-from support.operations.scene import boots, left_behind, living, typed
+from support.operations.scene import boots, left_behind, living, rebooted, typed
 from support.paths import TESTS
 from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
+WITH_PATCHES = ("3b3cbee7", "1f5bfed7")
 
 
 @pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
@@ -42,7 +45,7 @@ def test_every_line_is_read(path: Path) -> None:
     assert "ing " in describe(contents.entries[0])
 
 
-def rebuild(folder: Path) -> SimulatedBackend:
+def rebuild(folder: Path, *, last_was_sent: bool = True) -> SimulatedBackend:
     """The VMs of the recorded CIB, after the journal's commands. They keep the real records of
     their probes."""
     lines = [
@@ -59,12 +62,12 @@ def rebuild(folder: Path) -> SimulatedBackend:
         guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, host=sources.get(name, "bravo"))
         probes = (op for op in cib.history[name] if op.task == "monitor" and not op.interval_ms)
         guest.history = {(op.node, "last"): op for op in probes}
-        if folder.name.startswith("3b3cbee7"):  # its patches name the operations by their ids
+        if folder.name.startswith(WITH_PATCHES):  # its patches name the operations by their ids
             guest.migrate_to_timeout_s, guest.migrate_from_timeout_s = 180.0, 60.0
             guest.operation_ids = {op: f"{name}-{op}" for op in ("migrate_to", "migrate_from")}
         state.guests[name] = guest
         state.touch(guest)
-    for note in lines:
+    for note in lines if last_was_sent else lines[:-1]:
         if isinstance(note, Note) and note.command:
             backend.world.advance(10)
             # A patch names the epoch of the lab, which this cluster does not have.
@@ -91,7 +94,7 @@ async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None
         assert not list((tmp_path / "acts").glob("*.jsonl"))
         assert (left_behind(backend), boots(backend)) == ([], before)
         assert b"vmferry-" not in await backend.configuration()
-        if case.startswith("3b3cbee7"):
+        if case.startswith(WITH_PATCHES):
             assert b"on-fail" not in await backend.configuration()
 
 
@@ -112,9 +115,11 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
     [
         ("3b3cbee7-migrate-killed", [commands.release("app1", None), commands.clear("web2")]),
         ("3b3cbee7-evacuate-interrupted", [commands.clear("web1")]),
+        ("1f5bfed7-migrate-killed", [commands.release("app1", None), commands.clear("web2")]),
+        ("1f5bfed7-evacuate-interrupted", [commands.clear("web1")]),
     ],
 )
-def test_records_without_a_format_are_reverted_in_the_real_cib(case, edits) -> None:
+def test_records_are_reverted_in_the_real_cib(case, edits) -> None:
     def settings(root: etree._Element) -> list[dict[str, str]]:
         found = root.xpath("//primitive//op | //primitive/meta_attributes/* | //rsc_location")
         return [dict(each.attrib) for each in found]
@@ -122,4 +127,100 @@ def test_records_without_a_format_are_reverted_in_the_real_cib(case, edits) -> N
     cib = (SAMPLES / case / "cib.xml").read_bytes()
     patch = Editor(cib, new_owner("run")).write(edits, parse_cib(cib).records, ())
     apply_patch(root := etree.fromstring(cib), patch.argv[-1])
-    assert settings(root) == settings(etree.parse(SAMPLES / "3b3cbee7-closed/cib.xml").getroot())
+    release = case.partition("-")[0]
+    assert settings(root) == settings(etree.parse(SAMPLES / f"{release}-closed/cib.xml").getroot())
+
+
+def give_db1_unsaved_disks(backend: SimulatedBackend, monkeypatch, overlay: str) -> None:
+    """Let db1 run on an overlay and with a second disk, neither of which its config file has."""
+    guest, describe = backend.world.guest("db1"), probes._domain
+    guest.allow_migrate = False
+    backend.world.state.touch(guest)
+
+    def with_disks(**images: str) -> str:
+        disks = "".join(
+            "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/>"
+            f"<source file='/srv/lab/images/{image}'/><target dev='{target}' bus='virtio'/></disk>"
+            for target, image in images.items()
+        )
+        return re.sub("(?s)<disk .*</disk>", disks, describe(guest))
+
+    def describe_running(each: Guest) -> str:
+        if each.id != "db1":
+            return describe(each)
+        return with_disks(vda=overlay, vdb="data.img") if each.boots == 1 else saved
+
+    saved = with_disks(vda="db1.img")
+    for host in backend.world.state.hosts.values():
+        host.files = {probes.config_file(guest): saved}
+    monkeypatch.setattr(probes, "_domain", describe_running)
+
+
+@pytest.mark.parametrize("last_was_sent", [True, False], ids=["sent", "not sent"])
+@virtually
+async def test_a_restart_with_accepted_losses_is_finished(last_was_sent, tmp_path, monkeypatch):
+    folder = SAMPLES / "1f5bfed7-lossy-restart"
+    journal = Journal(shutil.copytree(folder, tmp_path / "acts"))
+    cluster = rebuild(folder, last_was_sent=last_was_sent)
+    give_db1_unsaved_disks(cluster, monkeypatch, "db1.bak1")
+    async with living(cluster) as backend:
+        before = boots(backend)
+        [entry] = find_interrupted(backend, journal).entries
+        await carry_out(resume, backend, entry)
+        assert rebooted(backend, before) == ({"db1"} if last_was_sent else set())
+        assert b"vmferry-" not in await backend.configuration()
+        assert not list((tmp_path / "acts").glob("*.jsonl"))
+
+
+@pytest.mark.parametrize("overlay", ["db1.bak1", "db1.newer"])
+@virtually
+async def test_a_rolling_reboot_may_lose_only_what_was_accepted(overlay, tmp_path, monkeypatch):
+    folder = SAMPLES / "1f5bfed7-lossy-reboot"
+    journal = Journal(shutil.copytree(folder, tmp_path / "acts"))
+    cluster = rebuild(folder, last_was_sent=False)
+    give_db1_unsaved_disks(cluster, monkeypatch, overlay)
+    async with living(cluster) as backend:
+        before = boots(backend)
+        for entry in find_interrupted(backend, journal).entries:
+            await carry_out(resume, backend, entry)
+        # The new plan would ask again. Without its losses, only the journal has any consent.
+        rest = replace(await propose_rest(Context(backend, journal)), losses=())
+        if overlay == "db1.newer":
+            with pytest.raises(VmferryError, match=overlay):
+                await confirm_and_run(rest)
+            assert boots(backend) == before
+            return
+        await confirm_and_run(rest)
+        assert (rebooted(backend, before), backend.world.state.hosts["bravo"].boots) == ({"db1"}, 2)
+
+
+@pytest.mark.parametrize("case", ["1f5bfed7-shutdown", "1f5bfed7-start"])
+@virtually
+async def test_the_marks_of_a_shutdown_bring_each_vm_back_as_it_was(case, tmp_path):
+    journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
+    cib = etree.parse(SAMPLES / case / "cib.xml")
+    mark = "*/nvpair[@name='vmferry-shutdown']/@value"
+    cluster = SimulatedBackend(3, 0, 1, 0, "calm")
+    state = cluster.world.state
+    state.name = "lab"
+    for primitive in cib.xpath("//primitive[@type='VirtualDomain']"):
+        name = primitive.get("id")
+        guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, target_role="Stopped")
+        guest.shutdown_mark = str(primitive.xpath(f"string({mark})")) or None
+        state.guests[name] = guest
+        state.touch(guest)
+    for node in cib.xpath(f"//nodes/node[{mark}]"):
+        state.hosts[node.get("uname")].attributes = {"vmferry-shutdown": str(node.xpath(mark)[0])}
+
+    async with living(cluster) as backend:
+        assert not find_interrupted(backend, journal).entries
+        await confirm_and_run(await propose_start(Context(backend, journal), StartOptions()))
+        assert b"vmferry-" not in await backend.configuration()
+    assert not list((tmp_path / "acts").glob("*.jsonl"))
+    assert {name: (guest.host, guest.target_role) for name, guest in state.guests.items()} == {
+        "web1": (None, "Stopped"),
+        "web2": ("alpha", None),
+        "db1": ("bravo", "Started"),
+        "app1": ("charlie", None),
+        "mail1": ("bravo", None),
+    }

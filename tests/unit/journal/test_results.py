@@ -27,7 +27,7 @@ def test_file_names_its_format_in_a_way_that_earlier_releases_can_read(tmp_path)
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda path: path.parent.name)
 def test_results_of_earlier_releases_are_kept(tmp_path, sample):
     (tmp_path / FILE).write_bytes(sample.read_bytes())
-    ((name, stored),) = json.loads(sample.read_bytes()).items()
+    ((name, stored),) = (each for each in json.loads(sample.read_bytes()).items() if each[1])
     results, cluster = MigrationResults(tmp_path), Cluster(name=name)
     results.add(cluster, RESULT)
     assert results.read(cluster) == [*(MigrationResult(**each) for each in stored), RESULT]
