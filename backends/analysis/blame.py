@@ -30,15 +30,15 @@ class Scope(Struct, frozen=True):
 
     resources: frozenset[str]
     nodes: frozenset[str]
-    disrupted_nodes: frozenset[str]
-    """Where it acts on more than VMs, such as on the storage below them."""
+    services: frozenset[tuple[str, str]]
+    """What it stops besides VMs, such as the storage below them, each with its node."""
 
 
 def find_scope(cluster: Cluster, actions: Iterable[Action], subject: str) -> Scope:
     """Return the scope of an operation. `subject`: the VM or node that it is about, if any."""
     resources = {subject}
     nodes: set[str] = set()
-    disrupted: set[str] = set()
+    services: set[tuple[str, str]] = set()
     if (vm := cluster.vm(subject)) is not None:
         nodes.update(vm.nodes)
     elif cluster.node(subject) is not None:
@@ -50,11 +50,21 @@ def find_scope(cluster: Cluster, actions: Iterable[Action], subject: str) -> Sco
         ends = {node for node in (action.source, action.target) if node}
         resources.add(action.primitive)
         nodes |= ends
-        if action.primitive not in harmless:
-            disrupted |= ends
-    if not nodes:  # Nothing says where it acts, so that may be anywhere.
-        nodes = disrupted = {node.name for node in cluster.nodes}
-    return Scope(frozenset(resources), frozenset(nodes), frozenset(disrupted))
+        if action.source and action.primitive not in harmless:
+            services.add((action.primitive, action.source))
+    if not nodes and vm is None:  # Nothing says where it acts, so that may be anywhere.
+        nodes = {node.name for node in cluster.nodes}
+    return Scope(frozenset(resources), frozenset(nodes), frozenset(services))
+
+
+def widen_scope(scope: Scope, cluster: Cluster, names: Iterable[str]) -> Scope:
+    """Add resources that the operation has come to touch, and the nodes of their VMs."""
+    resources, nodes = {*scope.resources}, {*scope.nodes}
+    for name in names:
+        resources.add(name)
+        if (vm := cluster.vm(name)) is not None:
+            nodes.update(vm.nodes)
+    return Scope(frozenset(resources), frozenset(nodes), scope.services)
 
 
 def find_cause(
@@ -98,14 +108,21 @@ def may_kill_guests(scope: Scope, cluster: Cluster, name: str) -> bool:
     """Return whether the operation may take storage or memory from the guests of this node."""
     if name not in scope.nodes:
         return False
-    node = cluster.node(name)
-    if name in scope.disrupted_nodes or node is None:
+    if not all(_serves(cluster, each, name) for each, node in scope.services if node == name):
         return True
-    if node.memory_bytes is None or node.memory_used_bytes is None:
+    node = cluster.node(name)
+    if node is None or node.memory_bytes is None or node.memory_used_bytes is None:
         return True
     # A killed guest has given its memory back, so count what the guests were promised too.
     promised_bytes = sum(vm.memory_bytes or 0 for vm in cluster.vms if name in vm.nodes)
     return max(node.memory_used_bytes, promised_bytes) > _FULL * node.memory_bytes
+
+
+def _serves(cluster: Cluster, name: str, node: str) -> bool:
+    resource = cluster.resource(name)
+    if resource is None or name in cluster.busy_resources:
+        return False
+    return node in dict(resource.roles)
 
 
 def is_lost(cluster: Cluster, name: str | None) -> bool:

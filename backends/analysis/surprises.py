@@ -28,7 +28,7 @@ class GuestLedger:
         risks: Collection[tuple[str, str]] = (),
         moved: Collection[str] = (),
     ) -> None:
-        self._scope, self._subject = scope, subject
+        self.scope, self._subject = scope, subject
         self._risks = risks
         """The plan's warnings: if the migration of the first VM fails, the second may stop."""
         self._first = self._last = cluster
@@ -59,7 +59,7 @@ class GuestLedger:
             self._migrated_at[name] = cluster.taken_at  # It may fit between two states.
         was_harmed = name in self._restarted or before.state is VMState.STOPPED
         has_migrated = self._has_migrated(name)
-        cause = find_cause(self._scope, previous, cluster, before, has_migrated=has_migrated)
+        cause = find_cause(self.scope, previous, cluster, before, has_migrated=has_migrated)
         if cause is not None and not (was_harmed and cause.is_unrelated):
             self._causes.setdefault(name, cause)  # What comes later does not excuse it.
         if vm is None:
@@ -145,7 +145,7 @@ class GuestLedger:
     def _has_ended_itself(self, vm: VM) -> bool:
         if not vm.missing or vm.id == self._subject or self._has_migrated(vm.id):
             return False
-        return not may_kill_guests(self._scope, self._last, vm.node or "")
+        return not may_kill_guests(self.scope, self._last, vm.node or "")
 
     def _fate(self, name: str) -> str | None:
         vm = self._last.vm(name)

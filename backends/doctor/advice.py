@@ -46,6 +46,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
             verdict = replace(verdict, not_checked=unchecked)
     reasons: list[str] = []
     failing: list[str] = []
+    busy: list[str] = []
     stopped: list[str] = []
     for action in migrations(verdict):
         vm, bad = cluster.vm(action.resource), failures(report, action)
@@ -54,6 +55,8 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
         if vm is not None and bad:
             reasons += _reasons(vm, action, bad)
             failing.append(vm.id)
+            if are_running_jobs(bad):
+                busy.append(vm.id)
             stopped += _stopped(cluster, vm, action, bad)
     if not reasons:
         return verdict
@@ -70,7 +73,13 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
         reasons=(*reasons, *verdict.reasons),
         reboots=tuple(dict.fromkeys((*verdict.reboots, *stopped))),
         expected_failures=tuple(failing),
+        busy=tuple(busy),
     )
+
+
+def are_running_jobs(faults: Iterable[Finding]) -> bool:
+    """Return whether these faults end with a job of libvirt, such as a backup."""
+    return all(each.code is Code.RUNNING_JOB for each in faults)
 
 
 def why_data_is_lost(report: Report, action: Action) -> str | None:
@@ -137,7 +146,9 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
         for finding in _affecting(report, action):
             if finding in bad or not _is_news(finding):
                 continue
-            if finding.state is State.UNKNOWN and finding.doubt is Doubt.CANNOT_JUDGE:
+            if finding.code is Code.RUNNING_JOB and report.awaits_jobs:
+                told[f"the move of {finding.vm} has to wait, because {finding.seen}"] = None
+            elif finding.state is State.UNKNOWN and finding.doubt is Doubt.CANNOT_JUDGE:
                 unknown[f"{_subject(finding)} ({finding.seen})"] = None
             elif finding.state is State.WRONG or (finding.state is State.WARNING and finding.vm):
                 told[f"{in_words(finding)}; {finding.why}"] = None

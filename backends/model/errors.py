@@ -18,6 +18,8 @@
     │   └── Outdated            a conditional write came too late, and changed nothing
     ├── Unknown             no such VM, node or command
     ├── Refused             vmferry will not do it, and says why
+    │   └── MoveRefused         the reason concerns the migration of one VM
+    │       └── GuestBusy           libvirt runs a job on it, such as a backup
     ├── WorkflowFailed      a workflow did not complete; says in which state the VM is
     └── BadConfiguration    a configuration file or an option that cannot be used
 
@@ -116,6 +118,18 @@ class Refused(VmferryError):
         if text != self.what and count_colons(self.what):
             return f"refused for {self.where}, because {self.what}"
         return text
+
+
+class MoveRefused(Refused):
+    """One VM cannot migrate now. That says nothing about the others."""
+
+    def __init__(self, vm: str, what: str, *, fix: str | None = None) -> None:
+        super().__init__(what, fix=fix)
+        self.vm = vm
+
+
+class GuestBusy(MoveRefused):
+    """A job of libvirt, such as a backup, has to end before the VM can migrate."""
 
 
 class WorkflowFailed(VmferryError):

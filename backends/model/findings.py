@@ -92,6 +92,8 @@ class Code(StrEnum):
     PORT_TAKEN = "port-taken"
     DEVICE_MISSING = "device-missing"
     JOBS = "jobs"
+    RUNNING_JOB = "running-job"
+    """A backup, a dump or a block job, for whose end a migration can wait."""
     SECRETS = "secrets"
     COLOCATION = "colocation"
     ORDER = "order"
@@ -415,6 +417,8 @@ class Report:
     fallbacks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes on which Pacemaker may try each VM after its start has failed on another."""
     huge_pages: PageBudget = field(default_factory=PageBudget)
+    awaits_jobs: bool = False
+    """Whether it is for an operation that waits for running jobs, so that they fail nothing."""
     failing_starts: Mapping[str, str] = field(default_factory=dict)
     """Why a planned start is sure to fail, by VM. Only the checks before a stop find these."""
 
@@ -460,6 +464,7 @@ class Report:
                 for finding in self.findings
                 if finding.hinders and finding.effect is not Effect.RESTARTS
                 if finding.loses_data or finding.node not in self.restricted_nodes
+                if not (self.awaits_jobs and finding.code is Code.RUNNING_JOB)
             )
         )
 

@@ -268,6 +268,8 @@ class Verdict(Struct, frozen=True):
     not_checked: tuple[Unchecked, ...] = ()
     lifted: tuple[str, ...] = ()
     """The ids of the bans from `node`, which the move removes."""
+    busy: tuple[str, ...] = ()
+    """Those of `expected_failures` that only have to wait for a job, such as a backup."""
 
     @property
     def title(self) -> str:

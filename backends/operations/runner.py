@@ -36,9 +36,15 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
         else:
             report(progress)
 
-    async with safe_path(proposal, consent, hold_result) as run:
-        await proposal.run(proposal, run)
-        has_ended = True
+    try:
+        async with safe_path(proposal, consent, hold_result) as run:
+            await proposal.run(proposal, run)
+            has_ended = True
+    except WorkflowFailed as harm:
+        has_summary = has_ended and result and not result[0].vm
+        if has_summary and proposal.goal and not any(proposal.goal(backend.cluster)):
+            raise WorkflowFailed(f"{result[0].text}; but {harm.text}", fix=harm.fix) from harm
+        raise
     is_partial = any(last.partial for last in result)
     if proposal.goal and not is_partial and (lacking := [*proposal.goal(backend.cluster)]):
         raise WorkflowFailed(
@@ -46,7 +52,7 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
             fix="`vmferry since 10m` shows what else has happened",
         )
     for last in result:
-        news = describe_news(last.text, {last.vm: last.node} if last.node else {}, backend.cluster)
+        news = describe_news({last.vm: last.node} if last.node else {}, backend.cluster)
         report(replace(last, text=f"{news[0]}; {_describe_past(last)}" if news else last.text))
 
 

@@ -90,6 +90,8 @@ class QueueItem(Struct, frozen=True):
     """The same for all moves that were added together, by this machine's clock."""
     began_at: float | None = None
     ended_at: float | None = None
+    is_postponed: bool = False
+    """Whether it lets the others go first, because its VM cannot migrate for a while."""
 
     @property
     def vm(self) -> str:
@@ -147,12 +149,23 @@ class QueueState(Struct, frozen=True):
     def _with(self, items: Iterable[QueueItem]) -> QueueState:
         return replace(self, items=tuple(items))
 
+    @property
+    def ready(self) -> tuple[QueueItem, ...]:
+        """The waiting moves that are not postponed, and need no room from one that is."""
+        ready, is_behind_postponed = [], False
+        for item in self.having(ItemState.QUEUED):
+            if item.is_postponed:
+                is_behind_postponed = True
+            elif not (is_behind_postponed and item.move.waits_for_room):
+                ready.append(item)
+        return tuple(ready)
+
     def wave(self) -> tuple[QueueItem, ...]:
         """The moves that may start now. There are none while others run, because the moves of a
         batch are written to the CIB together."""
         if self.having(ItemState.RUNNING) or self.paused or self.stopped is not None:
             return ()
-        waiting = {item.vm: item for item in self.having(ItemState.QUEUED)}
+        waiting = {item.vm: item for item in self.ready}
         trips = {vm: (i.source or i.move.node, i.move.node) for vm, i in waiting.items()}
         return tuple(waiting[vm] for vm in next(batches(trips, (), self.limit), ()))
 

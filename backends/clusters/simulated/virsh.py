@@ -6,8 +6,10 @@ from collections.abc import Callable, Mapping
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import operations
+from backends.clusters.simulated.op_history import MONITOR, NOT_RUNNING
 from backends.clusters.simulated.probes import config_file
 from backends.clusters.simulated.state import Guest, Host, MiB, Stage, State
+from backends.model.cluster import Failure
 
 _FAILED = 1
 
@@ -74,6 +76,8 @@ def _destroy(state: State, guest: Guest, node: str) -> CommandResult:
         guest.run_on(())
         state.unsettled = True
         guest.failed |= not (guest.maintenance or state.maintenance)
+        if guest.failed and guest.activity is None:
+            state.failures.append(Failure(guest.id, node, MONITOR, NOT_RUNNING, "", state.now))
         operations.fail_migration(state, guest, 1, 4, f"{guest.domain}: live migration failed: 1")
     return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())
 

@@ -9,9 +9,10 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import chain
 
 from backends.aio.limits import stretch
-from backends.analysis.blame import find_scope
+from backends.analysis.blame import find_scope, widen_scope
 from backends.analysis.surprises import GuestLedger
 from backends.backend import ticking
+from backends.model.cluster import Cluster
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.text import some_of
@@ -65,7 +66,7 @@ class ClosingCheck:
     async def watching(self) -> AsyncIterator[None]:
         """Watch the guests. Raises `WorkflowFailed` at the end if one came to harm, also together
         with another error."""
-        with self._supervisor.observing(self._ledger.take):
+        with self._supervisor.observing(self._observe):
             try:
                 yield
                 await self.settle()
@@ -77,16 +78,33 @@ class ClosingCheck:
                         await self.settle()
                 if not (texts := [*(await self._judge_guests()).values()]) and not has_acted:
                     raise
-                texts += await self._explain_failures()
                 setbacks += (Setback(WorkflowFailed(t), {}) for t in texts if t not in error.what)
-                raise conclude(setbacks, self._backend.cluster) from error
+                raise await self._conclude(setbacks) from error
         surprises = await self._judge_guests() | await find_copies(self._backend, self._expected)
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
-            texts = [*surprises.values(), *await self._explain_failures()]
+            texts = [*surprises.values()]
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
                 texts.append(own)
-            raise WorkflowFailed("; ".join(texts), fix=fix)
+            raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
+
+    def _observe(self, cluster: Cluster) -> None:
+        """Take a state. The writes may have migrated or held more VMs than the plan knew."""
+        safeguards = self._supervisor.safeguards.vms
+        touched = [name for each in safeguards for name in (each.vm, *each.dependents)]
+        self._ledger.scope = widen_scope(self._ledger.scope, cluster, touched)
+        self._ledger.take(cluster)
+
+    async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
+        """Return the last line. The causes for which it has no room become notes above it."""
+        vms = self._ledger.scope.resources
+        for text in await self._explain_failures():
+            if all(text not in each.error.what for each in setbacks):
+                setbacks.append(Setback(WorkflowFailed(text), {}, is_cause=True))
+        conclusion = conclude(setbacks, self._backend.cluster, vms)
+        for text in conclusion.further_causes:
+            self._report(note("", text))
+        return conclusion.error
 
     async def settle(self) -> None:
         """Wait, once, until the transitions have ended. Raises `WorkflowFailed` if that is not

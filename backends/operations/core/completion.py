@@ -92,16 +92,17 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     )
 
 
-async def with_report(context: Context) -> Context:
+async def with_report(context: Context, *, awaits_jobs: bool = False) -> Context:
     """Return the context with a report of the doctor, for an operation that chooses targets by
-    it."""
-    if context.report is not None:
-        return context
-    # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.examine import examine
+    it. `awaits_jobs`: see `Report`."""
+    report = context.report
+    if report is None:
+        # Imported here, so that the board appears before the doctor is loaded.
+        from backends.doctor.examine import examine
 
-    report = await _await_report(context.backend, examine(context.backend))
-    return replace(context, report=report, is_fresh=True)
+        report = await _await_report(context.backend, examine(context.backend))
+        context = replace(context, is_fresh=True)
+    return replace(context, report=replace(report, awaits_jobs=True) if awaits_jobs else report)
 
 
 async def _await_report(backend: Backend, examination: Awaitable[Report]) -> Report:

@@ -16,6 +16,7 @@ from backends.analysis.op_history import last_stopped_on
 from backends.analysis.stops import why_start_fences
 from backends.backend import Backend
 from backends.doctor.advice import (
+    are_running_jobs,
     failures,
     in_words,
     list_unchecked,
@@ -23,7 +24,7 @@ from backends.doctor.advice import (
 )
 from backends.model.cluster import LOST, Cluster
 from backends.model.effects import probed_by
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import GuestBusy, MoveRefused, Refused, VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import Start
 from backends.model.plan import Action, ActionKind, Command, Unchecked
@@ -128,6 +129,20 @@ async def require_live(
             report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))
 
 
+async def find_busy(backend: Backend, actions: Iterable[Action]) -> dict[str, GuestBusy]:
+    """Ask which of these migrations have to wait for a job, such as a backup."""
+    moves = find_moves(backend.cluster, (a for a in actions if a.kind is ActionKind.MIGRATE))
+    if not moves:
+        return {}
+    report = await _update_report(backend, moves, Report(()))
+    busy = {}
+    for move in moves:
+        faults = failures(report, move)
+        if faults and are_running_jobs(faults):
+            busy[move.resource] = _refuse_busy(move.resource, faults[0])
+    return busy
+
+
 async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> None:
     """Raise `Refused` if a stopped VM would start on a replica that may be stale."""
     require_checked(await _check_starts(backend, actions))
@@ -222,10 +237,18 @@ def _require_no_fault(report: Report, move: Action, *, needs_room: bool) -> None
         fault = faults[0]
         where = f" on {fault.node}" if fault.node else ""
         fixes = [line for fix in report.fixes(fault) for line in fix.lines]
-        raise Refused(
+        if are_running_jobs(faults):
+            raise _refuse_busy(vm, fault)
+        raise MoveRefused(
+            vm,
             f"the migration of {vm} to {move.target} would fail: {fault.seen}{where}; {fault.why}",
             fix=fixes[0] if len(fixes) == 1 else f"see `vmferry doctor --vm {vm}`",
         )
+
+
+def _refuse_busy(vm: str, job: Finding) -> GuestBusy:
+    what = f"{vm} cannot migrate while {job.seen}"
+    return GuestBusy(vm, what, fix="wait for it to end, then try again")
 
 
 def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action]) -> Iterator[str]:

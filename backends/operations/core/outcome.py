@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from msgspec import Struct
@@ -13,6 +12,7 @@ from backends.analysis.states import standing_text
 from backends.model.cluster import VM, Cluster, Constraint
 from backends.model.errors import VmferryError, WorkflowFailed, join_errors
 from backends.model.migration import MigrationResult
+from backends.model.replace import replace
 
 Goal = Callable[[Cluster], Iterable[str]]
 """Names what a cluster state lacks of an operation's purpose. Exit code 0 needs an empty answer."""
@@ -57,6 +57,8 @@ class Setback(Struct, frozen=True):
     places: Mapping[str, str | None]
     is_past: bool = False
     """Whether a later recovery has changed the state that the error describes."""
+    is_cause: bool = False
+    """Whether it only explains the others, and describes no state."""
 
 
 class _Concluded(WorkflowFailed):
@@ -70,38 +72,52 @@ def list_places(cluster: Cluster) -> dict[str, str | None]:
     return {vm.id: None if vm.missing else vm.node for vm in cluster.vms}
 
 
-def note_setbacks(error: VmferryError, cluster: Cluster) -> list[Setback]:
-    """Return the setbacks of an error that was raised in this cluster state."""
+def note_setbacks(error: VmferryError, cluster: Cluster, vm: str | None = None) -> list[Setback]:
+    """Return the setbacks of an error that was raised in this cluster state. `vm`: the only one
+    that it is about."""
     if isinstance(error, _Concluded):
         return [*error.setbacks]
-    return [Setback(error, list_places(cluster))]
+    places = list_places(cluster)
+    return [Setback(error, places if vm is None else {vm: places.get(vm)})]
 
 
-def conclude(setbacks: Sequence[Setback], cluster: Cluster) -> VmferryError:
-    """Return one error for all setbacks: first what is true now, then what was true before."""
+class Conclusion(Struct, frozen=True):
+    error: VmferryError
+    """The last line, which has what is true now and one cause."""
+    further_causes: tuple[str, ...] = ()
+
+
+def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]) -> Conclusion:
+    """Sum up the setbacks of an operation on these VMs."""
     if not isinstance(only := join_errors([each.error for each in setbacks]), WorkflowFailed):
-        return only  # its kind decides the exit code
-    present: list[VmferryError] = []
-    past: list[VmferryError] = []
+        return Conclusion(only)  # its kind decides the exit code
+    states: list[VmferryError] = []
+    causes: list[Setback] = []
     for each in setbacks:
-        news = describe_news(each.error.what, each.places, cluster)
-        present += map(WorkflowFailed, news)
-        (past if news or each.is_past else present).append(each.error)
-    if past := [each for each in past if all(each.text != other.text for other in present)]:
-        earlier = join_errors(past)
-        present.append(WorkflowFailed(f"before that, {earlier.text}", fix=earlier.fix))
-    joined = join_errors(present)
+        places = {vm: node for vm, node in each.places.items() if vm in vms}
+        if news := describe_news(places, cluster):
+            states += map(WorkflowFailed, news)
+            causes.append(replace(each, is_past=True))
+        elif each.is_past or each.is_cause:
+            causes.append(each)
+        else:
+            states.append(each.error)
+    said = {each.text for each in states}
+    worded = [_word_cause(each) for each in causes if each.error.text not in said]
+    joined = join_errors([*states, *worded[:1]])
     error = _Concluded(joined.what, where=joined.where, fix=joined.fix)
     error.setbacks = setbacks
-    return error
+    return Conclusion(error, tuple(dict.fromkeys(map(str, worded)))[1:])
 
 
-def describe_news(text: str, places: Mapping[str, str | None], cluster: Cluster) -> list[str]:
-    """Describe each VM of a message that has since started, or left the node named there."""
-    names, now = set(re.findall(r"[\w.-]*\w", text)), list_places(cluster)
-    return [
-        standing_text(vm)
-        for vm in cluster.vms
-        if vm.id in names and (was := places.get(vm.id, now[vm.id])) != now[vm.id]
-        if was is None or was in names
-    ]
+def _word_cause(setback: Setback) -> VmferryError:
+    if not setback.is_past:
+        return setback.error
+    return WorkflowFailed(f"before that, {setback.error.text}", fix=setback.error.fix)
+
+
+def describe_news(places: Mapping[str, str | None], cluster: Cluster) -> list[str]:
+    """Describe each of these VMs that has since started, stopped or changed its node."""
+    now = list_places(cluster)
+    changed = (vm for vm in cluster.vms if vm.id in places and places[vm.id] != now[vm.id])
+    return [*map(standing_text, changed)]

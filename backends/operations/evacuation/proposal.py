@@ -68,7 +68,7 @@ async def propose_evacuation(
     able = [vm for vm in on_node(backend.cluster, node) if vm.live_migration.possible]
     sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
     try:
-        context = await with_report(context)
+        context = await with_report(context, awaits_jobs=True)
         plan, shutdown = await asyncio.gather(
             plan_evacuation(backend, node, context.report, protect=protect, edits=edits),
             _judge_shutdown(context, node),

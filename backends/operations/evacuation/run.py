@@ -9,13 +9,12 @@ from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster, ConstraintKind
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
-    require_vm,
 )
 from backends.operations.evacuation.plan import objection
 from backends.operations.evacuation.rules import (
@@ -69,7 +68,11 @@ class Evacuation:
         self.queue: MoveQueue | None = None
         if way is EvacuationWay.VM_BY_VM:
             consented = plan.interrupted(way) if allow_reboot else ()
-            moves = [replace(move, reboots=consented) for move in plan.moves]
+            moves = [
+                replace(move, reboots=consented)
+                for move in plan.moves
+                if _is_on(run.cluster, move.vm, plan.node)
+            ]
             self.queue = MoveQueue(
                 run.backend, moves, within(run), limit=plan.at_once, advised=advised
             )
@@ -91,7 +94,7 @@ class Evacuation:
             raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
         confirmed = stopped if self._allow_reboot else ()
         await self._run.require_permission(plan.commands(way, allow_reboot=self._allow_reboot))
-        trips = ((require_vm(cluster, each.vm), each.goes_to(way)) for each in plan.vms)
+        trips = ((vm, each.goes_to(way)) for each in plan.vms if (vm := cluster.vm(each.vm)))
         evacuees = (
             *(
                 Evacuee(vm.id, to, vm.id in confirmed, calls(vm), removable(vm, to, self._run.bans))
@@ -115,7 +118,7 @@ class Evacuation:
             try:
                 await queue.run(run.report)
             except VmferryError as failure:
-                await give_up(run, intent, queue.state.stopped or "", failure)
+                await give_up(run, intent, failure)
         await wait_for_copies(run, Stage.PREPARING)
         remaining = still_there(run.cluster, node, staying)
         arrivals = [
@@ -130,8 +133,14 @@ class Evacuation:
         if stays:
             await finish_partial(run, intent, stays)
             return
-        await to_standby(run, intent, self._before_standby)
+        intent = await to_standby(run, intent, self._before_standby)
         await _finish(run, intent)
+
+
+def _is_on(cluster: Cluster, name: str, node: str) -> bool:
+    """Return whether the VM is still there. It may have left while the plan was open."""
+    vm = cluster.vm(name)
+    return vm is not None and vm.node == node
 
 
 def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacuee, ...]:
@@ -173,7 +182,7 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
         run.entry.close("nothing had moved")
         run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
     else:
-        await give_up(run, intent, "it was cut short", None)
+        await give_up(run, intent, WorkflowFailed("the evacuation ended early"))
 
 
 async def _finish(run: Run, intent: EvacuationIntent) -> None:

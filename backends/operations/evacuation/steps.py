@@ -17,14 +17,14 @@ from typing import NoReturn
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_own
 from backends.analysis.moves.outcome import SETTLED_S, MoveOutcome, outcome_so_far
-from backends.analysis.op_history import calls
+from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import standing_text, state_text
 from backends.journal.format import Closed, End, Note
 from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.plan import Command
+from backends.model.errors import GuestBusy, Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Action, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import some_of
@@ -33,6 +33,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
     has_no_migration,
+    note,
     require_vm,
 )
 from backends.operations.evacuation.rules import (
@@ -41,51 +42,85 @@ from backends.operations.evacuation.rules import (
     describe_leftovers,
     on_node,
 )
+from backends.operations.move.delays import ASK_EVERY_S, Patience
 from backends.operations.move.queue import STOPPED
 
 IDLE_S = 60.0
 """If Pacemaker does nothing for this long, it will do nothing more."""
 
 
-async def to_standby(run: Run, intent: EvacuationIntent, check: Callable[[], None]) -> None:
+async def to_standby(
+    run: Run, intent: EvacuationIntent, check: Callable[[], None]
+) -> EvacuationIntent:
     """Put the node into standby, if that stops only guests whose stop was confirmed, and `check`
-    does not refuse. Otherwise give the evacuation up."""
+    does not refuse. Otherwise give the evacuation up. Return it with the VMs to follow."""
+    before, patience = run.cluster, Patience()
 
     def list_commands(cluster: Cluster) -> list[Command]:
+        nonlocal before
         node = cluster.node(intent.node)
         if node is None or node.standby:
             return []
         check()
+        before = cluster
         return [commands.standby(intent.node, on=True)]
 
-    try:
-        await run.allowing(intent.consented).change(list_commands, Stage.MOVING)
-    except Refused as error:
-        await give_up(run, intent, error.what, None)
+    while True:
+        try:
+            actions = await run.allowing(intent.consented).change(list_commands, Stage.MOVING)
+            break
+        except Refused as error:
+            if not isinstance(error, GuestBusy) or patience.has_run_out:
+                await give_up(run, intent, error)
+            run.say(Stage.PREPARING, patience.announce(error))
+            await asyncio.sleep(ASK_EVERY_S)
+    latecomers = _list_latecomers(before, intent, actions)
+    for each in latecomers:
+        text = f"{each.vm} has come to {intent.node} since the plan, and leaves with the standby"
+        run.report(note(each.vm, text))
+    planned = [_without_restart(before, each) for each in intent.evacuees]
+    return replace(intent, evacuees=(*planned, *latecomers))
 
 
-async def give_up(
-    run: Run, intent: EvacuationIntent, why: str, failure: VmferryError | None
-) -> NoReturn:
+def _list_latecomers(
+    cluster: Cluster, intent: EvacuationIntent, actions: Iterable[Action]
+) -> list[Evacuee]:
+    """List the VMs that the standby moves, though the plan did not find them on the node."""
+    known = {each.vm for each in intent.evacuees}
+    targets = {action.resource: action.target for action in actions if action.target}
+    return [
+        Evacuee(vm.id, targets[vm.id], vm.id in intent.consented, calls(vm))
+        for vm in on_node(cluster, intent.node)
+        if vm.id not in known and vm.id in targets
+    ]
+
+
+def _without_restart(cluster: Cluster, evacuee: Evacuee) -> Evacuee:
+    """Leave a restart from before the standby to the closing check, which knows its cause."""
+    vm = cluster.vm(evacuee.vm)
+    if vm is None or evacuee.reboot or not was_started(evacuee.calls, vm):
+        return evacuee
+    return replace(evacuee, calls=calls(vm))
+
+
+async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> NoReturn:
     """End the evacuation early. Of the moves' constraints, only those stay that keep a VM from
     going back to the node. Raises `WorkflowFailed`."""
     await clear(run, intent)
-    run.entry.close(f"given up: {why}")
+    run.entry.close(f"given up: {cause.what}")
     node, cluster = intent.node, run.cluster
     held = _vms_with_move_constraint(run, intent)
     stay = [vm.id for vm in on_node(cluster, node)]
-    cause = f"; {failure}" if failure is not None else ""
-    still = f"{_names(stay)} on it" if stay else "nothing on it"
-    raise WorkflowFailed(
-        f"the evacuation ended early ({why}); {node} is not in standby, and has {still}{cause}",
-        where=node,
-        fix=(
+    known = cluster.node(node)
+    mode = "in standby" if known is not None and known.standby else "not in standby"
+    state = f"{node} is {mode}, and has {_names(stay) or 'nothing'} on it"
+    fixes = [cause.fix] if cause.fix else []
+    if held:
+        fixes.append(
             f"the constraints of {_names(held)} remain, because these VMs would return without "
             "them. To remove them: vmferry clear VM"
-            if held
-            else None
-        ),
-    )
+        )
+    raise WorkflowFailed(f"{state}; {cause.text}", where=node, fix="; ".join(fixes) or None)
 
 
 async def follow(run: Run, intent: EvacuationIntent) -> list[Outcome]:
@@ -133,7 +168,7 @@ def _judge_departure(
         return MoveOutcome.CALLED_OFF if end is MoveOutcome.UNDERWAY else end
     if cluster.migration(vm.id) is None and node not in vm.nodes:
         if not vm.nodes:  # stopped: on the way to another node, or for good
-            is_final = evacuee.target is None or quiet_s > stretch(IDLE_S) / 2
+            is_final = evacuee.target is None or vm.is_disabled or quiet_s > stretch(IDLE_S) / 2
             return MoveOutcome.REBOOTED if is_final else MoveOutcome.UNDERWAY
         if end in (MoveOutcome.MOVED, MoveOutcome.REBOOTED):
             return end
@@ -261,6 +296,7 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
     rebooted = {each.vm for each in outcomes if each.end is MoveOutcome.REBOOTED}
     moved: list[str] = []
     restarted: list[str] = []
+    disabled: list[str] = []
     wrong: list[str] = []
     for evacuee in intent.evacuees:
         vm = cluster.vm(evacuee.vm)
@@ -268,6 +304,8 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
             continue
         if node in vm.nodes or vm.node == node:
             wrong.append(f"{vm.id} stays on it ({_state(vm)})")
+        elif vm.node is None and vm.is_disabled:
+            disabled.append(vm.id)
         elif vm.node is None:
             words = f"{vm.id} {state_text(vm)}"
             (restarted if evacuee.reboot else wrong).append(words)
@@ -297,6 +335,7 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
         raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
     results = [f"{len(moved)} moved live"] if moved or not restarted else []
     results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
+    results += [f"{_names(disabled)} stopped by somebody else"] if disabled else []
     text = f"{place} and empty: {'; '.join(results)}"
     run.say(Stage.DONE, text)
 
@@ -353,7 +392,10 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
     gone = {
         vm.id: each.target
         for each in intent.evacuees
-        if (vm := cluster.vm(each.vm)) and each.target and node not in (vm.node, *vm.nodes)
+        if (vm := cluster.vm(each.vm))
+        and vm.node
+        and each.target
+        and node not in (vm.node, *vm.nodes)
     }
     known = describe_kept(cluster, gone)
     state = "NOT empty, and" if on_node(cluster, node) else "empty, but"

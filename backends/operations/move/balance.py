@@ -41,7 +41,7 @@ async def propose_balance(context: Context) -> MoveProposal | None:
         return None
     waiting = find_waiting(cluster, {each.vms[0]: each.node for each in verdicts})
     order = Remark(f"The earlier moves make room for {some_of(sorted(waiting))}.")
-    options, effects = MoveOptions(waiting=waiting), [order] if waiting else []
+    options, effects = MoveOptions(waiting=waiting, are_optional=True), [order] if waiting else []
     return await propose_moves(context, "Balance the nodes", verdicts, options, effects)
 
 

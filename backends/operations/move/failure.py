@@ -49,13 +49,16 @@ def failed_move(
                 f"restart its guest. Until then cli-prefer-{intent.vm} remains"
             )
         case MoveOutcome.DISTURBED:
-            what = f"{end.value}: {now}, and was not restarted"
+            what = f"{now}, and was not restarted; {end.value}"
             fix = "check who else is moving it"
         case MoveOutcome.ENDANGERED if beside:
-            what = f"the migration of {some_of(beside)} failed: {now}, and was not restarted"
+            what = f"{now}, and was not restarted; the migration of {some_of(beside)} failed"
             fix = f"`vmferry why {beside[0]}` shows the cause"
-        case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
-            what = f"{end.value}: {now}, and was not restarted"
+        case MoveOutcome.ENDANGERED:
+            what = f"{now}, and was not restarted; the cluster changed during the copy"
+            fix = "nothing needs cleaning up; move it again"
+        case MoveOutcome.FORGOTTEN:
+            what = f"{now}, and was not restarted; {end.value}"
             fix = "nothing needs cleaning up; move it again"
         case MoveOutcome.CALLED_OFF if vm is not None and vm.node not in (None, intent.source):
             what = f"somebody else has moved it since: {now}"

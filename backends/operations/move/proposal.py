@@ -10,12 +10,13 @@ from msgspec import Struct
 
 from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.moves.queue import ItemState, Move, confirmed
 from backends.analysis.moves.verdict import how_to_keep, make_plan
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Plan, Verdict, VerdictKind
@@ -27,7 +28,7 @@ from backends.operations.core.protection import protections
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.spec import OperationSpec, Order
-from backends.operations.core.steps import require_vm
+from backends.operations.core.steps import Stage, require_vm
 from backends.operations.core.turns import find_tied
 from backends.operations.move.queue import MoveQueue, within
 from backends.operations.move.run import complete_migration
@@ -44,6 +45,8 @@ class MoveOptions(Struct, frozen=True):
     """The VMs that `keep` applies to, if not to all."""
     waiting: frozenset[str] = frozenset()
     """The VMs that need memory which earlier moves free."""
+    are_optional: bool = False
+    """Whether vmferry has chosen the VMs, so that one which a colleague takes away is no loss."""
 
     def keeps(self, vm: str) -> bool:
         return self.keep and (vm in self.only or not self.only)
@@ -61,6 +64,18 @@ async def propose_move(
     """Raises what `Backend.plan` raises."""
     plan = await context.backend.plan(vms, node, keep=options.keep)
     return await propose_moves(context, move_title(vms, node), [plan.verdict], options)
+
+
+def has_arrived(cluster: Cluster, name: str, node: str, options: MoveOptions) -> bool:
+    """Return whether the VM is as this move would leave it."""
+    vm = cluster.vm(name)
+    if vm is None or cluster.stale_pacemaker() or vm.nodes != (node,) or vm.found_on:
+        return False
+    if vm.state not in (VMState.RUNNING, VMState.PAUSED) or cluster.migration(name):
+        return False
+    if options.keeps(name) and not is_preferred_on(vm, node):
+        return False
+    return vm.blocks_on_failure or not options.protect
 
 
 def move_title(vms: Sequence[str], node: str) -> str:
@@ -93,6 +108,10 @@ async def propose_moves(
     )
     verdicts = await _apply_edits(context, verdicts, context.edits, options)
     whole = await _propose(blank, verdicts)
+    if not is_single and any(verdict.busy for verdict in whole.verdicts):
+        report = replace(whole.facts.report, awaits_jobs=True)  # The others can go first.
+        blank = replace(blank, context=replace(context, report=report, is_fresh=True))
+        whole = await _propose(blank, verdicts)
     if not whole.overfilled or whole.overview is None:
         return whole
     staying = [
@@ -254,10 +273,17 @@ async def _run(proposal: MoveProposal, run: Run) -> None:
     moves = moves_of(proposal)
     queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))
     await queue.run(run.report)
-    for item in queue.state.having(ItemState.SKIPPED):
-        if require_vm(context.backend.cluster, item.vm).node != item.move.node:
-            error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
-            raise error(f"{item.vm} was not moved: {item.text}")
+    places = {vm.id: vm.node for vm in run.cluster.vms}
+    skipped = queue.state.having(ItemState.SKIPPED)
+    missed = [item for item in skipped if places.get(item.vm) != item.move.node]
+    if not missed:
+        return
+    if not proposal.plan.are_optional:
+        error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
+        raise error(f"{missed[0].vm} was not moved: {missed[0].text}")
+    arrived = sum(places.get(move.vm) == move.node for move in moves)
+    names = all_of(item.vm for item in missed)
+    run.say(Stage.DONE, f"{arrived} of {len(moves)} moved; skipped {names}", partial=True)
 
 
 MOVE = OperationSpec(

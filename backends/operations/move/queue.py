@@ -19,7 +19,15 @@ from backends.analysis.moves.verdict import free_memory_bytes
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM, Cluster
-from backends.model.errors import Refused, VmferryError, WorkflowFailed, join_errors
+from backends.model.errors import (
+    GuestBusy,
+    MoveRefused,
+    Refused,
+    Unknown,
+    VmferryError,
+    WorkflowFailed,
+    join_errors,
+)
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
@@ -30,7 +38,15 @@ from backends.operations.core.steps import (
     ProgressCallback,
     Stage,
     has_no_migration,
+    note,
     require_vm,
+)
+from backends.operations.move.delays import (
+    ASK_EVERY_S,
+    Patience,
+    find_restart,
+    is_still_busy,
+    why_obsolete,
 )
 from backends.operations.move.run import complete_migration
 from backends.operations.move.start import (
@@ -63,6 +79,9 @@ class MoveQueue:
     these have ended, because Pacemaker begins nothing new before. They are planned while the guests
     of the last ones are being checked, and sent only if those are well.
 
+    A failed move stops the queue. One that is refused does not: a busy guest is tried again after
+    the others, and any other VM stays where it is.
+
     `advised`: adjusts a verdict to the doctor's findings. `run` carries out the moves, and `states`
     shows their progress. The other methods may be called at any time. Raises `Refused` if a VM is
     given twice, and `Unknown`.
@@ -88,6 +107,10 @@ class MoveQueue:
         """The closing check of the last wave."""
         self._aborting: set[str] = set()
         """VMs whose running moves the operator aborts."""
+        self._busy: dict[str, GuestBusy] = {}
+        """Why each postponed move waits."""
+        self._patience = Patience()
+        self._refusals: list[Refused] = []
         self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
         self.states: Latest[QueueState] = Latest()
         self._publish()
@@ -109,6 +132,7 @@ class MoveQueue:
         for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
             if item.vm in names:
                 raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
+        self._patience = Patience()
         self._paths |= dict.fromkeys(names, path)
         kept = tuple(item for item in self._state.items if item.vm not in names)
         self._change(replace(self._state, items=(*kept, *new)))
@@ -173,9 +197,11 @@ class MoveQueue:
         self._report = report
         try:
             while not self._over:
-                path = self._paths[self._state.having(ItemState.QUEUED)[0].vm]
+                waiting = self._state.ready or self._state.having(ItemState.QUEUED)
+                path = self._paths[waiting[0].vm]
                 async with path(report) as run:
                     await self._run_waves(replace(run, report=self._on_progress), path)
+            self._require_none_refused()
         except VmferryError as error:
             self._halt(error.what)
             raise
@@ -189,6 +215,15 @@ class MoveQueue:
             text = f"{arrived} moved; aborted: {', '.join(sorted(aborted))}"
             report(Progress("", Stage.DONE, text))
 
+    def _require_none_refused(self) -> None:
+        """Raise the first refusal. The others have been reported as notes."""
+        if not self._refusals:
+            return
+        first = self._refusals[0]
+        if self._state.having(ItemState.DONE):  # `Refused` would say that nothing has changed.
+            raise WorkflowFailed(first.what, fix=first.fix)
+        raise first
+
     @property
     def _over(self) -> bool:
         waits = self._state.having(ItemState.QUEUED)
@@ -199,7 +234,9 @@ class MoveQueue:
         try:
             while not self._over:
                 self._changed.clear()
-                if not (due := self._state.wave()):
+                if not self._state.ready and not self._state.paused:
+                    await self._wait_for_postponed(run)
+                elif not (due := self._state.wave()):
                     await self._changed.wait()
                 elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
                     self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
@@ -211,6 +248,59 @@ class MoveQueue:
             await cancel(*filter(None, [self._proof]))
         if self._error is not None:
             raise self._error
+
+    async def _wait_for_postponed(self, run: Run) -> None:
+        """Ask once about each postponed move, and rest if none can begin."""
+        for item in self._state.having(ItemState.QUEUED):
+            if not item.is_postponed or not self._is_due(item):
+                continue
+            busy = self._busy[item.vm]
+            is_busy = await is_still_busy(self._backend, item, busy)
+            if not self._waits(item.vm):
+                continue  # The operator has removed it, or stopped the queue.
+            text = self._patience.announce(busy)
+            if not is_busy:
+                self._put(replace(item, is_postponed=False, text=""))
+            elif self._patience.has_run_out:
+                self._refuse(item.vm, busy)
+            elif text != item.text:
+                self._put(replace(item, text=text))
+                run.about(item.vm).say(Stage.PREPARING, text)
+        if not self._over and not self._state.ready:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._changed.wait(), ASK_EVERY_S)
+
+    def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
+        """Put back a wave that was not sent, and postpone or drop the move that was refused."""
+        for item in self._state.having(ItemState.RUNNING):
+            self._put(replace(item, state=ItemState.QUEUED, text=""))
+        waiting = [item.vm for item in wave if self._waits(item.vm)]
+        if not waiting:
+            return
+        if not isinstance(refusal, MoveRefused):  # The next move would fare no better.
+            self._refuse(waiting[0], refusal)
+            self._halt(f"the move of {waiting[0]} was refused")
+            return
+        # A move that takes other VMs along is sent alone.
+        vm = refusal.vm if refusal.vm in waiting else waiting[0]
+        if isinstance(refusal, GuestBusy) and not self._patience.has_run_out:
+            self._busy[vm] = refusal
+            self._put(replace(self._state.item(vm), is_postponed=True, text=refusal.what))
+            if self._state.ready:
+                self._report(note(vm, f"{refusal.what}; the others go first"))
+        else:
+            self._refuse(vm, refusal)
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    def _refuse(self, vm: str, refusal: Refused) -> None:
+        self._refusals.append(refusal)
+        self._skip(vm, refusal.what)
+
+    def _skip(self, vm: str, why: str) -> None:
+        self._end(vm, ItemState.SKIPPED, why)
+        if len(self._state.items) > 1:  # Otherwise the last line says it.
+            self._report(note(vm, f"{vm} is skipped, because {why}"))
 
     async def _carry_out(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
@@ -234,6 +324,8 @@ class MoveQueue:
                     await check.enter_async_context(self._check_guests(run, going))
                     await self._move(run, going)
                     self._proof = asyncio.create_task(self._prove(check.pop_all()))
+        except Refused as error:
+            self._set_aside(wave, error)
         except VmferryError as error:
             if not (running := self._state.having(ItemState.RUNNING)):
                 self._fail_check(error)
@@ -295,7 +387,7 @@ class MoveQueue:
             all_of_them = replace(run, entries=tuple(part.entry for part in parts))
             try:
                 await send_moves(all_of_them, plans, permanent=items[0].move.permanent)
-            except Refused:
+            except (Refused, Unknown):
                 if len(due := [*filter(self._is_due, items)]) == len(items):
                     raise
                 for item in due:  # somebody was faster with one of the others
@@ -355,12 +447,18 @@ class MoveQueue:
         return plans
 
     async def _plan(self, item: QueueItem) -> Plan:
+        if restart := find_restart(self._backend.cluster, item.vm):
+            raise restart
         plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
-        if self._advised is not None:
-            plan = replace(plan, verdict=self._advised(plan.verdict))
+        verdict = self._advised(plan.verdict) if self._advised else plan.verdict
+        is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
+        # The job may have ended since the doctor's report. The write asks again.
+        if not is_only_busy or item.move.allows(verdict):
+            plan = replace(plan, verdict=verdict)
         if not item.move.allows(plan.verdict):
             reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
-            raise Refused(
+            raise MoveRefused(
+                item.vm,
                 (
                     f"moving {item.vm} to {item.move.node} is now "
                     f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
@@ -371,18 +469,12 @@ class MoveQueue:
         return plan
 
     def _is_due(self, item: QueueItem) -> bool:
-        """Whether the VM is still where it was. If not, somebody else moved it, or it followed
-        another VM; then it is skipped."""
+        """Return whether the move still applies. If not, skip it."""
         if not self._waits(item.vm):
             return False
-        node = require_vm(self._backend.cluster, item.vm).node
-        if node != item.source:
-            left = (
-                f"it is no longer on {item.source}" if item.source else "it was started meanwhile"
-            )
-            why = f"{left}, but on {node}" if item.source and node else left
-            self._end(item.vm, ItemState.SKIPPED, why)
-        return node == item.source
+        if (why := why_obsolete(self._backend.cluster, item)) is not None:
+            self._skip(item.vm, why)
+        return why is None
 
     def _on_progress(self, progress: Progress) -> None:
         """A move also reports about other VMs, such as one that it takes along."""

@@ -13,10 +13,11 @@ from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import ActionKind, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
+from backends.operations.core.facts import find_busy
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, require_vm
@@ -66,6 +67,7 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> Non
             raise Refused(what, fix="try again")
         needed = (_list_commands(require_vm(run.cluster, vm), to) for vm, to in targets.items())
         await run.require_permission([command for each in needed for command in each])
+        await _require_idle_companions(run.backend, verdicts)
         check = partial(_require_no_worse, run.backend, plans)
         await run.change(commands.moves(targets, keep=permanent), Stage.MOVING, check=check)
     except VmferryError as error:
@@ -74,6 +76,15 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> Non
             for entry in run.entries:
                 entry.close(f"not sent: {error.what}", End.NOT_MOVED)
         raise
+
+
+async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]) -> None:
+    """Raise `GuestBusy` for a VM that would move along, unless its failure was confirmed."""
+    for verdict in verdicts:
+        known = {*verdict.vms, *verdict.expected_failures}
+        along = [action for action in verdict.actions if action.resource not in known]
+        for busy in (await find_busy(backend, along)).values():
+            raise busy
 
 
 def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
@@ -98,7 +109,7 @@ def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
     """Raises `Refused` if the move would remove a ban that its plan did not show."""
     if new := all_of(each for each in verdict.lifted if each not in confirmed):
         what = f"somebody has set {new} since the plan was made, and the move would remove that"
-        raise Refused(what, fix="check the new plan")
+        raise MoveRefused(verdict.vms[0], what, fix="check the new plan")
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
@@ -109,7 +120,8 @@ async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
         new = (await backend.plan(plan.vms, plan.node, keep=plan.keep)).verdict
         require_no_new_ban(new, plan.verdict.lifted)
         if not new.no_worse_than(plan.verdict):
-            raise Refused(
+            raise MoveRefused(
+                plan.vms[0],
                 f"the cluster has changed since the plan was made: it is now {new.kind.value}"
                 + (f" ({new.reasons[0]})" if new.reasons else ""),
                 fix="check the new plan",

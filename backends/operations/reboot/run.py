@@ -207,7 +207,9 @@ class _Round:
             while left := nodes_left(self._backend.cluster, self._entry, self._own_node):
                 node = left[0]
                 stopped = (*self._reboot.restarted, *self._reboot.shut_down)
-                async with ClosingCheck(self._run, stopped).watching():
+                async with ClosingCheck(
+                    self._run, stopped, subject=node, is_interim=True
+                ).watching():
                     pause = await self._take_turn(node)
                 if pause is not None:
                     self._say_paused(node, pause)

@@ -103,13 +103,13 @@ class Pilot:
         vm = self.run.cluster.vm(self.vm)
         if self._aborted is None or (vm is not None and vm.nodes == (self._aborted[0],)):
             return []
-        return [Setback(self._aborted[1], {})]
+        return [Setback(self._aborted[1], {}, is_cause=True)]
 
     def _fail(self, error: VmferryError, *, is_claimed: bool) -> None:
         if is_claimed:
             self._outcome = replace(self._outcome, failure=error)
         else:
-            self.setbacks += note_setbacks(error, self.run.cluster)
+            self.setbacks += note_setbacks(error, self.run.cluster, self.vm)
 
     # Observing
 

@@ -117,10 +117,11 @@ async def supervise(
                 await _wind_up(run.supervisor)
         except VmferryError as error:
             left += note_setbacks(error, run.cluster)
+        vms = [each.vm for each in run.safeguards.vms]
         if (steered := run.supervisor.list_setbacks()) and steered != known:
             setbacks = [replace(each, is_past=True) for each in setbacks]
     if setbacks := [*steered, *setbacks, *left]:
-        raise conclude(setbacks, run.cluster)
+        raise conclude(setbacks, run.cluster, vms).error
 
 
 def has_supervision_entry(run: Run) -> bool:

@@ -242,6 +242,14 @@ async def test_harm_to_a_bystander_does_not_hide_how_a_move_has_ended(context, v
     assert error.what.startswith("cache was restarted") and error.what.endswith(ending)
 
 
+async def test_harm_to_a_bystander_does_not_hide_the_summary_of_an_evacuation(context):
+    proposal = await propose_evacuation(context, "charlie")
+    meanwhile(context.backend, "standby", partial(restart_cache, context.backend))
+    error = await failure_of(confirm_and_run(proposal))
+    assert error.what.startswith("charlie is in standby and empty: 3 moved live")
+    assert error.what.endswith("cache was restarted without your consent")
+
+
 async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context):
     operation = start_operation(context.backend, context.journal, lambda _: None)
     async with operation as run, ClosingCheck(run, ()).watching():

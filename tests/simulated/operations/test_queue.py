@@ -222,7 +222,7 @@ async def test_move_with_worse_verdict_than_confirmed_is_not_sent(
     error = await failure_of(carry_out(queue.run))
     assert isinstance(error, Refused) and "is now REBOOT" in str(error)
     assert (place(backend, "web1"), left_behind(backend)) == ("alpha", [])
-    assert queue.state.stopped == "the move of web1 failed"
+    assert not queue.state.having(ItemState.FAILED)
 
 
 async def test_a_reboot_that_was_confirmed_is_carried_out(

@@ -76,7 +76,7 @@ async def test_move_that_cannot_begin_does_not_block_earlier_moves(
     typed(backend, *commands.set_meta("build-7", "allow-migrate", "false").argv)
     await backend.refresh()
     assert "build-7" in str(await failure_of(carry_out(queue.run)))
-    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}
+    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
     assert place(backend, "web1") == "bravo"
     assert unfinished(journal) == []
 
@@ -120,5 +120,5 @@ async def test_new_finding_of_the_doctor_stops_a_queued_move(
     queue = MoveQueue(backend, moves_of(plan), path, advised=advised)
     error = await failure_of(carry_out(queue.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)
-    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}
+    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
     assert (place(backend, "build-7"), left_behind(backend)) == ("charlie", [])

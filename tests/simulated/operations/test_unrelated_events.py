@@ -10,6 +10,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.operations.change.batch import propose_changes
 from backends.operations.change.rules import plan_change
@@ -18,6 +19,8 @@ from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.move.proposal import propose_move
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
+from backends.operations.runner import run_proposal
+from backends.operations.unstandby import propose_return, propose_unstandby
 from support.operations.scene import HookedWriter, living, place, typed
 from support.workflow_helpers import confirm_and_run, failure_of
 
@@ -153,3 +156,108 @@ async def test_a_colleagues_restart_does_not_excuse_later_harm(context):
     at_first_write(context.backend, restart_twice)
     error = await failure_of(confirm_and_run(proposal))
     assert "web2 was restarted without your consent" in error.what
+
+
+def delete(vm):
+    async def event(backend):
+        await stop(vm)(backend)
+        await asyncio.sleep(30)
+        del backend.world.state.guests[vm]
+        backend.world.state.configured()
+
+    return event
+
+
+TAKEN_AWAY = {"stop": stop("gitlab"), "delete": delete("gitlab"), "move": move("gitlab", "alpha")}
+BEFALLEN = TAKEN_AWAY | {"restart": restart("gitlab"), "power off": power_off("gitlab")}
+
+
+@pytest.mark.parametrize("event", BEFALLEN)
+@pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "in the queue"])
+async def test_an_evacuation_goes_on_whatever_befalls_a_queued_vm(context, event, is_at_plan):
+    proposal = await evacuation(context)
+    if is_at_plan:
+        await BEFALLEN[event](context.backend)
+        await context.backend.refresh()
+    else:
+        at_first_write(context.backend, BEFALLEN[event])
+    reports = await confirm_and_run(proposal)
+    assert reports[-1].text.startswith("charlie is in standby and empty")
+
+
+@pytest.mark.parametrize("event", TAKEN_AWAY)
+async def test_a_named_vm_that_is_taken_away_fails_the_move_after_the_others(context, event):
+    proposal = await propose_move(context, ["build-7", "gitlab", "web1"], "bravo")
+    at_first_write(context.backend, TAKEN_AWAY[event])
+    error = await failure_of(confirm_and_run(proposal))
+    assert error.what.startswith("gitlab was not moved")
+    assert place(context.backend, "web1") == "bravo"
+
+
+async def failback(context):
+    await confirm_and_run(await evacuation(context))
+    await confirm_and_run(await propose_unstandby(context, "charlie"))
+    return await propose_return(context, "charlie")
+
+
+async def test_a_failback_does_without_a_vm_that_was_stopped(context):
+    proposal = await failback(context)
+    last = proposal.verdicts[-1].vms[0]
+    at_first_write(context.backend, stop(last))
+    assert (await confirm_and_run(proposal))[-1].text.endswith(f"moved; skipped {last}")
+
+
+async def test_a_latecomer_is_followed_and_counted(context):
+    proposal = await evacuation(context)
+    await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
+    reports = await confirm_and_run(proposal)
+    assert any(each.vm == "web2" and each.migration for each in reports)
+    assert "web2" in notes(reports) and "4 moved live" in reports[-1].text
+
+
+def back_up(backend, vm, for_s):
+    guest = backend.world.guest(vm)
+    guest.job = "Backup"
+    asyncio.get_running_loop().call_later(for_s, setattr, guest, "job", None)
+
+
+@pytest.mark.parametrize("propose", [evacuation, moves, rolling_reboot])
+@pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
+async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at_plan):
+    context = Context(context.backend, context.journal)
+    if is_at_plan:
+        back_up(context.backend, "build-7", 90)
+    proposal = await propose(context)
+    assert not proposal.stopped and not proposal.expected_failures
+    assert any("build-7 has to wait" in each for each in proposal.warnings) == is_at_plan
+    back_up(context.backend, "build-7", 90)
+    reports = await confirm_and_run(proposal)
+    arrivals = [each.vm for each in reports if each.result]
+    assert arrivals.index("gitlab") < arrivals.index("build-7")
+    assert any("waiting up to 15" in each.text for each in reports)
+
+
+async def test_the_standby_waits_for_the_backup_of_a_latecomer(context):
+    proposal = await evacuation(context)
+    await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
+    back_up(context.backend, "web2", 90)
+    assert "4 moved live" in (await confirm_and_run(proposal))[-1].text
+
+
+async def test_a_move_waits_for_the_backup_of_a_vm_that_moves_along(context):
+    proposal = await propose_move(context, ["api"], "bravo")
+    back_up(context.backend, "cache", 60)
+    reports = await confirm_and_run(proposal)
+    assert any(each.text.startswith("cache cannot migrate while") for each in reports)
+    assert place(context.backend, "cache") == "bravo"
+
+
+async def test_an_endless_backup_keeps_only_its_own_vm_on_the_node(context):
+    proposal = await evacuation(context)
+    back_up(context.backend, "build-7", 7200)
+    with pytest.raises(WorkflowFailed) as raised:
+        await run_proposal(proposal, proposal.full_consent, lambda _: None)
+    assert raised.value.what == (
+        "charlie is not in standby, and has build-7 on it; "
+        "build-7 cannot migrate while a backup job is running"
+    )

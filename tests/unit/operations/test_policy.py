@@ -8,7 +8,7 @@ from backends.model.cluster import Migration, NodeState, Phase, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.core.outcome import conclude, note_setbacks
+from backends.operations.core.outcome import Setback, conclude, note_setbacks
 from backends.operations.core.release import Evidence, Go, Guard, Release, judge_release
 from backends.operations.core.safeguards import Safeguard
 from backends.operations.rescue.policy import Copy, Situation, Step, next_step
@@ -92,10 +92,24 @@ def test_the_last_line_begins_with_the_present_place_however_often_the_vm_has_mo
     error = WorkflowFailed("web1 stays on alpha", fix="try again")
     for before, now in (("alpha", "bravo"), ("bravo", "charlie")):
         setbacks = note_setbacks(error, make_cluster(vm("web1", before)))
-        error = conclude(setbacks, make_cluster(vm("web1", now)))
+        error = conclude(setbacks, make_cluster(vm("web1", now)), ["web1"]).error
     assert str(error) == "web1 is running on charlie; before that, web1 stays on alpha — try again"
 
 
 def test_a_refusal_stays_a_refusal():
     refusal = Refused("web1 stays on alpha")
-    assert conclude(note_setbacks(refusal, HEALTHY), make_cluster(vm("web1", "bravo"))) is refusal
+    moved = make_cluster(vm("web1", "bravo"))
+    assert conclude(note_setbacks(refusal, HEALTHY), moved, ["web1"]).error is refusal
+
+
+def test_the_last_line_has_the_state_and_one_cause():
+    abort, log = (Setback(WorkflowFailed(text), {}, is_cause=True) for text in ("abort", "log"))
+    conclusion = conclude([abort, Setback(WorkflowFailed("state"), {}), log], HEALTHY, ())
+    assert (conclusion.error.text, conclusion.further_causes) == ("state; abort", ("log",))
+
+
+def test_a_bystander_whose_name_is_a_word_of_the_last_line_does_not_change_it():
+    error = WorkflowFailed("the monitor of web1 failed on alpha")
+    setbacks = note_setbacks(error, make_cluster(vm("monitor", "alpha")))
+    moved = make_cluster(vm("monitor", "bravo"))
+    assert conclude(setbacks, moved, ["web1"]).error.text == error.text

@@ -65,6 +65,10 @@ def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
 def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
     """Who types `vmferry restart web1 --yes` has accepted that the guest of web1 is stopped, but
     not that others are."""
+    busy = [vm for verdict in proposal.verdicts for vm in verdict.busy]
+    if busy and not given.allow_reboot:
+        why = f"{some_of(busy)} cannot migrate while libvirt runs a backup or another job on it"
+        raise _refuse(proposal, why, "wait for it to end, then try again; ")
     others = [vm for vm in proposal.stopped if vm not in proposal.requested]
     if others and not given.allow_reboot:
         why = f"--yes does not cover the stop or reboot of {', '.join(others)}"

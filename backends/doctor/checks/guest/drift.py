@@ -127,6 +127,8 @@ def _judge_unread(context: CheckContext, vm: VM, node: str, path: str) -> Iterat
 
 
 def _report_loss(vm: VM, difference: Difference, where: str, why: str) -> Finding:
+    if difference.is_overlay:
+        why += ". A backup may be running, whose blockcommit would fail after a move"
     loss = Impact(stop=Stop.LOSES_STATE, lost=difference.lost)
     return _finding(
         State.WRONG if difference.is_of_disk and difference.has_state else State.WARNING,

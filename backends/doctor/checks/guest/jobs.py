@@ -141,6 +141,7 @@ def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator
             f"a {held.job.lower()} job is running",
             "a migration waits 30 s for it to end, and then fails",
             f"wait for it to end; see virsh -c qemu:///system domjobinfo {name}",
+            Code.RUNNING_JOB,
         )
     elif held.is_migrating and not _may_be_migrating(context, vm):
         yield _refused(
@@ -155,6 +156,7 @@ def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator
             f"a job is under way on a disk: {', '.join(held.block_jobs).lower()}",
             "libvirt refuses to migrate it until that has ended",
             f"wait for it to end; see virsh -c qemu:///system blockjob {name} DISK --info",
+            Code.RUNNING_JOB,
         )
     elif not (held.external or held.internal):
         yield Finding(Topic.STORAGE, "jobs", State.OK, "no snapshots, no job under way", vm=vm.id)
@@ -183,7 +185,7 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
     )
 
 
-def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
+def _refused(vm: VM, seen: str, why: str, fix: str, code: Code = Code.JOBS) -> Finding:
     return Finding(
         Topic.STORAGE,
         "jobs",
@@ -192,6 +194,7 @@ def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
         why,
         vm=vm.id,
         fixes=(Fix((fix,), node=vm.node),),
+        code=code,
         impact=MIGRATION_FAILS,
     )
 
