@@ -6,7 +6,8 @@ from backends.analysis.preconditions import why_unsupported
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.operations.change.kinds import SPECS
-from backends.operations.change.request import Request
+from backends.operations.change.repeats import AlreadySo, is_already_so
+from backends.operations.change.request import Planner, Request
 
 
 def plan_change(
@@ -27,11 +28,18 @@ def plan_change(
         return "Pacemaker does not answer on any node"
     spec, request = SPECS[kind], Request(cluster, kind, name, node, lifetime_s)
     if spec.of_nodes:
-        return spec.plan(request)
+        return _plan(spec.plan, request)
     if cluster.resource(name) is not None:
-        return spec.plan_resource(request) if spec.plan_resource else f"{name} runs no VM"
+        return _plan(spec.plan_resource, request) if spec.plan_resource else f"{name} runs no VM"
     if cluster.migration(name) is not None:
         return f"{name} is being migrated"
     if node is not None:
         request.require_node(node)
-    return spec.plan(request)
+    return _plan(spec.plan, request)
+
+
+def _plan(planner: Planner, request: Request) -> Change | str:
+    change = planner(request)
+    if isinstance(change, str) and is_already_so(request):
+        return AlreadySo.of(request, change)
+    return change

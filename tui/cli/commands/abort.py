@@ -6,8 +6,10 @@ from functools import partial
 
 import click
 
+from backends.analysis.states import standing_text
 from backends.guest import identify_vm
 from backends.journal.intents import SupervisionIntent
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.replace import replace
 from backends.operations.core.steps import require_vm
 from backends.operations.move.clear import find_abandoned, propose_clear
@@ -49,6 +51,15 @@ def abort(session: Session, given: ChangeOptions, vm: str) -> int:
     return invoke(session, given, "abort", partial(_abort, vm))
 
 
+def _is_at_rest(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM is as an abort leaves it, and no operation is about to move it."""
+    if cluster.stale_pacemaker() is not None or vm.found_on:
+        return False
+    if any(record.resource == vm.id for record in cluster.records):
+        return False
+    return vm.state in (VMState.RUNNING, VMState.PAUSED, VMState.STOPPED)
+
+
 async def _abort(typed: str, cli: Invocation) -> None:
     vm = await identify_vm(cli.backend, typed)
     spared = await cli.prepare(aborted=vm)
@@ -59,6 +70,10 @@ async def _abort(typed: str, cli: Invocation) -> None:
         if is_over and find_abandoned(cli.backend.cluster, vm):
             proposal = await propose_clear(cli.context, vm)
             plan = Rescue(RescueMode.RECOVER, known.node, None, ())
+        elif is_over and not spared and _is_at_rest(cli.backend.cluster, known):
+            why = f"{standing_text(known)}, and is not being migrated"
+            cli.report_needless(vm_subject(cli.backend, vm), why)
+            return
         else:
             proposal = await propose_rescue(cli.context, vm, mode)
             plan = proposal.plan

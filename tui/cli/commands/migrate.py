@@ -9,11 +9,12 @@ import click
 
 from backends.guest import identify_vm
 from backends.model.errors import Unknown
+from backends.model.text import all_of
 from backends.operations.core.steps import (
     Progress,
     Stage,
 )
-from backends.operations.move.proposal import MoveOptions, propose_move
+from backends.operations.move.proposal import MoveOptions, has_arrived, propose_move
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import move_document
 from tui.cli.options import Command
@@ -65,10 +66,17 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     if backend.cluster.node(node) is None and backend.cluster.vm(node) is not None:
         raise Unknown(f"no node {node!r} in this cluster: that is a VM", fix=_SEVERAL)
     await cli.prepare()
-    proposal = await propose_move(cli.context, vms, node, options)
     subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
     if vms[1:]:
         subject, left_behind = node_subject(backend, node, vms), partial(_left_of_queue, node)
+    there = [vm for vm in vms if has_arrived(backend.cluster, vm, node, options)]
+    already = f"{all_of(there)} {'are' if there[1:] else 'is'} already on {node}"
+    if there == vms:
+        cli.report_needless(subject, already)
+        return
+    if there:
+        cli.printer.print_text(already)
+    proposal = await propose_move(cli.context, [vm for vm in vms if vm not in there], node, options)
     await cli.offer(proposal, move_document(proposal), subject, left_behind=left_behind)
 
 

@@ -7,6 +7,7 @@ from functools import partial
 import click
 
 from backends.guest import name_at
+from backends.journal.intents import ReleaseIntent
 from backends.model.names import find_vm
 from backends.operations.adoption.release import propose_release
 from tui.cli.completion import names_of
@@ -36,8 +37,22 @@ def release(session: Session, given: ChangeOptions, vm: str) -> int:
     return invoke(session, given, "release", partial(_release, vm))
 
 
+def _find_released(cli: Invocation, typed: str) -> str | None:
+    """Return the name of the VM, if an earlier release has deleted its resource."""
+    cluster, journal = cli.backend.cluster, cli.context.journal
+    if any(typed in (vm.id, vm.domain) for vm in cluster.vms):
+        return None
+    begun = [intent for _, intent in journal.unfinished(cluster)]
+    for intent in (*begun, *journal.finished(cluster)):
+        if isinstance(intent, ReleaseIntent) and typed in (intent.name, intent.domain):
+            return intent.name
+    return None
+
+
 async def _release(typed: str, cli: Invocation) -> None:
-    vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
+    vm = _find_released(cli, typed)
+    if vm is None:
+        vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
     await cli.prepare()
     subject = vm_subject(cli.backend, vm)
     if cli.backend.cluster.vm(vm) is None:

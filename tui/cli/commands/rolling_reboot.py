@@ -268,14 +268,27 @@ async def _decided(
     return requested
 
 
+def _report_if_over(cli: Invocation) -> bool:
+    """Say so if nobody has a rolling reboot under way, and return whether that is the case."""
+    cluster, journal = cli.backend.cluster, cli.context.journal
+    if unfinished_reboot(journal, cluster) or any(node.rolling_reboot for node in cluster.nodes):
+        return False
+    cli.report_needless(_subject(cli.backend, journal), "there is no unfinished rolling reboot")
+    return True
+
+
 async def _continue(cli: Invocation) -> None:
     """With --yes, problems that are new since the plan are not accepted: they end it again."""
+    if _report_if_over(cli):
+        return
     with lock_reboot(cli.context):
         await cli.prepare()
     await _offer(cli, await propose_rest(cli.context, accept_problems=not cli.given.yes))
 
 
 async def _end(cli: Invocation, *, start: bool) -> None:
+    if _report_if_over(cli):
+        return
     with lock_reboot(cli.context):
         await cli.prepare()
     proposal = await propose_end(cli.context, start=start)

@@ -9,18 +9,19 @@ import click
 from backends.analysis.states import is_down
 from backends.backend import Backend
 from backends.guest import name_at
-from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unreachable, WorkflowFailed
 from backends.model.names import find_vm
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.batch import propose_changes
-from backends.operations.change.proofs import is_reached
 from backends.operations.change.proposal import propose_change
+from backends.operations.change.repeats import AlreadySo
 from backends.operations.change.rules import plan_change
 from backends.operations.change.vms import why_start_is_futile
 from backends.operations.core.proposal import Proposal
+from backends.operations.core.series import why_nothing_is_left
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
@@ -32,16 +33,6 @@ from tui.cli.session import Session
 Choose = Callable[[Cluster, str], Change | str]
 """Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
 SEVERAL = "VM[,VM...]"
-_GOALS = {
-    ChangeKind.START: Outcome.RUNNING,
-    ChangeKind.STOP: Outcome.STOPPED,
-    ChangeKind.POWER_OFF: Outcome.STOPPED,
-    ChangeKind.MAINTENANCE: Outcome.IN_MAINTENANCE,
-    ChangeKind.END_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
-    ChangeKind.UNMANAGE: Outcome.UNMANAGED,
-    ChangeKind.MANAGE: Outcome.MANAGED,
-}
-"""It is no failure if one of several VMs is skipped because it is in this state already."""
 takes_consent = takes_change_options(
     yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
     allow_reboot="With --yes: accept that such guests will be stopped.",
@@ -93,6 +84,9 @@ def run_change(
         choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
         await cli.prepare()
         change = choose(cli.backend.cluster, name)
+        if isinstance(change, AlreadySo):
+            cli.report_needless(_subject(cli.backend, change.vm, change.node), change)
+            return
         if isinstance(change, str) and command == "start":
             change = await _explain_outage(cli.backend, name) or change
         await offer_change(cli, await propose_change(cli.context, change))
@@ -117,16 +111,20 @@ async def _offer_changes(cli: Invocation, names: Sequence[str], choose: Choose) 
     choose(cli.backend.cluster, names[0])  # a misspelt node is an error before anything is done
     await cli.prepare()
     planned = {name: choose(cli.backend.cluster, name) for name in names}
+    subject = vms_subject(cli.backend, [*planned])
+    needless = {name: why for name, why in planned.items() if isinstance(why, AlreadySo)}
+    if len(needless) == len(planned):
+        cli.report_needless(subject, why_nothing_is_left(needless))
+        return
     proposal = await propose_changes(cli.context, planned)
     kind = next(each.kind for each in planned.values() if isinstance(each, Change))
 
     def require_all() -> None:
-        cluster, goal = cli.backend.cluster, _GOALS.get(kind, "")
-        if left := [row.vm for row in proposal.rows if not is_reached(cluster, goal, row.vm, "")]:
+        now = {row.vm: choose(cli.backend.cluster, row.vm) for row in proposal.rows}
+        if left := [vm for vm, change in now.items() if not isinstance(change, AlreadySo)]:
             raise WorkflowFailed(f"skipped {some_of(left)}", fix="the plan says why")
 
     document = {"change": kind.value, "vm": None, "node": None, **actions_document(proposal)}
-    subject = vms_subject(cli.backend, [*planned])
     await cli.offer(proposal, document, subject, require_complete=require_all)
 
 
@@ -145,7 +143,8 @@ async def _explain_outage(backend: Backend, name: str) -> str | None:
 async def offer_change(cli: Invocation, proposal: Proposal[Change]) -> None:
     change = proposal.plan
     document = {"change": change.kind.value, "vm": change.vm or None, "node": change.node or None}
-    await cli.offer(proposal, document | actions_document(proposal), _subject(cli.backend, change))
+    subject = _subject(cli.backend, change.vm, change.node)
+    await cli.offer(proposal, document | actions_document(proposal), subject)
 
 
 def resource_id(cluster: Cluster, typed: str) -> str:
@@ -153,22 +152,22 @@ def resource_id(cluster: Cluster, typed: str) -> str:
     return typed if cluster.resource(typed) is not None else find_vm(cluster, typed).id
 
 
-def _subject(backend: Backend, change: Change) -> Subject:
+def _subject(backend: Backend, resource: str, node_name: str) -> Subject:
     def state() -> dict[str, object]:
-        if change.vm:
-            return state_of(backend, change.vm)
+        if resource:
+            return state_of(backend, resource)
         cluster = backend.cluster
-        node = cluster.node(change.node) if cluster.stale_pacemaker() is None else None
-        return {"state": node.state.value if node else None, "node": change.node or None}
+        node = cluster.node(node_name) if cluster.stale_pacemaker() is None else None
+        return {"state": node.state.value if node else None, "node": node_name or None}
 
     def words() -> str:
-        if backend.cluster.resource(change.vm) is not None:
-            return f"`vmferry resources` shows the state of {change.vm}"
-        if change.vm:
-            return state_words(backend, change.vm)
-        if change.name:
-            return node_state_words(backend, change.name)
+        if backend.cluster.resource(resource) is not None:
+            return f"`vmferry resources` shows the state of {resource}"
+        if resource:
+            return state_words(backend, resource)
+        if node_name:
+            return node_state_words(backend, node_name)
         is_in = "is in" if backend.cluster.maintenance else "is not in"
         return f"the cluster {is_in} maintenance mode"
 
-    return Subject({"vm": change.vm or None}, state, words)
+    return Subject({"vm": resource or None}, state, words)
