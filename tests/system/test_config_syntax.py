@@ -4,10 +4,11 @@ import subprocess
 
 import pytest
 
-from backends.doctor.checks.guest import syntax
+from backends.doctor.checks.guest import next_start, stored, syntax
 from backends.doctor.probes import migratable_probe
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domain
+from support.doctor.cases import make
 
 XML = """\
 <?xml version="1.0" encoding="UTF-8"?>
@@ -70,3 +71,24 @@ def test_a_name_with_an_apostrophe_reaches_virsh_as_one_word():
     done = run(probe.script.replace("qemu:///system", "test:///default"))
     assert "'o'neil;version'" in done.stderr
     assert "Using library" not in done.stdout
+
+
+def test_a_node_lacks_only_what_it_does_not_have():
+    devices = """
+      <disk><source file='/dev/null'/></disk>
+      <disk><source file='/no/optional.iso' startupPolicy='optional'/></disk>
+      <disk type='volume'><source pool='default-pool' volume='none'/></disk>
+      <interface type='bridge'><source bridge='lo'/></interface>
+      <interface type='bridge'><source bridge='no-bridge'/></interface>
+      <interface type='network'><source network='default'/></interface>
+      <interface type='network'><source network="o'neil; a"/></interface>
+    </devices>"""
+    (reading,) = stored.file_probes(["/vm/web1.xml"])
+    content = f"\n#file /vm/web1.xml\n{XML.replace('</devices>', devices)}"
+    (probe,) = next_start.lack_probes(make({"alpha": {reading.name: content}}), "alpha")
+    assert run(probe.script.replace("qemu:///system", "test:///default")).stdout.splitlines() == [
+        "file /vm/büro.img",
+        "link no-bridge",
+        "network o'neil; a",
+        "volume default-pool/none",
+    ]

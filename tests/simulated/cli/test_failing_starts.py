@@ -5,7 +5,9 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend, probes
 from backends.doctor.checks.guest import syntax
 from backends.model.findings import ProbeResult
+from backends.model.plan import Action, ActionKind
 from backends.operations import runner
+from backends.operations.core.losses import find_losses
 
 FILE = "/etc/libvirt/vm/web1.xml"
 RESTART, COLD_MOVE = "restart web1 --yes", "migrate web1 bravo --yes --allow-reboot"
@@ -114,3 +116,13 @@ def test_a_restart_needs_consent_if_its_node_falls_silent_after_the_plan(site, m
     ended = site.run(RESTART)
     assert ended.code == 4
     assert "--allow-unchecked" in ended.err
+
+
+async def test_a_resource_that_starts_first_may_provide_what_is_missing(site):
+    site.hosts["bravo"].tells["lacks for a start"] = "link br0\n"
+    move, bridge = (Action(ActionKind.MOVE, each, "alpha", "bravo") for each in ("web1", "bridge"))
+    async with site.backend as backend:
+        assert (await find_losses(backend, ["web1"], [move])).refusal
+        assert not (await find_losses(backend, ["web1"], [bridge, move])).refusal
+        site.break_file()
+        assert (await find_losses(backend, ["web1"], [bridge, move])).refusal
