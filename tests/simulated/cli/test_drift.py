@@ -294,3 +294,9 @@ def test_a_move_is_refused_if_the_file_leaves_the_target_after_the_plan(site, mo
     after_the_plan(monkeypatch, lambda: target.tells.update({"config files": "1  /other.xml"}))
     assert f"{FILE} is missing" in site.run(f"migrate {VM} {target.name} --yes", 4)
     assert site.guest.host == site.home.name
+
+
+def test_a_path_in_another_encoding_that_libvirt_accepts_is_not_taken_for_drift(site):
+    site.write(site.current.replace("vms/api", "vms/\N{REPLACEMENT CHARACTER}pi"))
+    assert site.troubles() == ["unknown"]
+    assert "NOT CHECKED" in site.run(RESTART)

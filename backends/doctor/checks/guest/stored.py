@@ -44,6 +44,7 @@ exec awk 'BEGIN {
 """
 """One process reads all files. Of one that cannot be read, cat(1) says why."""
 _ERROR_OF_CAT = re.compile(r"(/\S*/)?cat: ")
+_NOT_UTF_8 = "\N{REPLACEMENT CHARACTER}"
 ABSENT = "No such file or directory"
 _DEFINITIONS = "definitions"
 
@@ -149,9 +150,13 @@ def file_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
     if path is None or path in _rejections(context, node):
         return None
     content = read_file(context, path, node) or ""
-    if "\N{REPLACEMENT CHARACTER}" in content and not _has_parsed(context, node):
-        return None  # It was not UTF-8.
-    return context.parse_once(parse_domain, content)
+    file = context.parse_once(parse_domain, content)
+    if file is None or _NOT_UTF_8 not in content:
+        return file
+    # libvirt 9 takes only UTF-8. Later ones heed a declared encoding, which garbles paths here.
+    sources = (*file.boot_files, *(each.source for each in file.devices))
+    is_garbled = any(_NOT_UTF_8 in each for each in sources)
+    return file if _has_parsed(context, node) and not is_garbled else None
 
 
 def _has_parsed(context: CheckContext, node: str) -> bool:
