@@ -71,7 +71,7 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual main long short all operations comparison upgrade incidents losses guests profiles stacks options moves install dist
+SUITES  := usual main long short all days operations comparison upgrade incidents losses guests profiles stacks options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
@@ -82,6 +82,7 @@ suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
 suite.long       := -m '$(USUAL) and long' $(CLUSTER)
 suite.short      := -m 'lab and short' $(CLUSTER) $(TOOLS)
 suite.all        := -m '$(REGULAR)' $(CLUSTER) $(TOOLS)
+suite.days       := --dist load tests/cluster/days
 suite.operations := -m '$(REGULAR)' tests/cluster/operations
 suite.comparison := --dist load -m comparison tests/cluster/operations
 suite.upgrade    := tests/cluster/upgrade

@@ -97,13 +97,17 @@ def dirtying(
 
 
 def _restart_as(lab: Lab, vm: VM) -> None:
-    boots = lab.guest(vm.name).boots
     (lab.base / "shared/vm" / f"{vm.name}.xml").write_text(domain_xml(vm))
+    restart(lab, vm.name)
+
+
+def restart(lab: Lab, vm: str) -> None:
+    """Restart a guest without vmferry, and wait until it has booted."""
     for role in ("Stopped", "Started"):
-        lab.cluster.ask("crm_resource", "-r", vm.name, "--meta", "-p", "target-role", "-v", role)
-        lab.wait(lab.cluster.is_idle, 90, f"{vm.name} {role}")
-    lab.cluster.ask("crm_resource", "-r", vm.name, "--meta", "-d", "target-role")
-    lab.wait_guest(vm.name, boots=boots + 1, after_ticks=2)
+        lab.cluster.ask("crm_resource", "-r", vm, "--meta", "-p", "target-role", "-v", role)
+        lab.wait(lab.cluster.is_idle, 90, f"{vm} {role}")
+    lab.cluster.ask("crm_resource", "-r", vm, "--meta", "-d", "target-role")
+    lab.wait_guest(vm, after_ticks=2)
 
 
 @contextmanager

@@ -25,6 +25,7 @@ SHORTEST_TIMEOUT = '<op id="web2-migrate_to" timeout="45s"/>'
 TIMED_OUT = r"Result of migrate_to operation for web2 .*Timed Out"
 
 
+@pytest.mark.variant
 def test_a_failed_copy_stops_no_dependent(operator, aftermath, lab):
     modify(lab, order_after("web2", "app1"))
     with without_trace(lab, aftermath), operator.running(*MIGRATE) as move, held(lab, "web2"):

@@ -60,7 +60,7 @@ async def test_colleague_bans_vm_from_target_during_its_migration(
     aftermath.check()
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_a_plan_older_than_the_cluster_is_made_anew_before_it_is_sent(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

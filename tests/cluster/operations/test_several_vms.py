@@ -11,6 +11,7 @@ from support.waiting import PATIENCE_S
 VMS = ("web1", "web2")
 
 
+@pytest.mark.variant
 def test_two_vms_stop_in_one_write_and_start_again(operator, aftermath, lab):
     before = epoch(lab)
     operator.run("stop", ",".join(VMS), "--yes").expect(DONE)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -18,6 +20,7 @@ from support.waiting import PATIENCE_S
 DONE, FAILED, REFUSED = 0, 1, 4
 OK, WARNING, CRITICAL = 0, 1, 2
 """The exit codes of `check`."""
+QUESTION = re.compile(r"\[y/N\] $|Type (?P<word>\S+) to .*: $")
 
 
 @dataclass(frozen=True)
@@ -36,6 +39,12 @@ class Running:
         """Wait for a state of the cluster, which has to come before the command ends."""
         self.lab.wait(lambda: self.process.poll() is not None or condition(), PATIENCE_S, what)
         assert self.process.poll() is None, f"it has ended before {what}:\n{self.said}"
+
+    def confirm(self) -> None:
+        """Answer the question of an open plan."""
+        word = QUESTION.search(self.said)["word"] or "y"
+        self.process.stdin.write(f"{word}\n".encode())
+        self.process.stdin.flush()
 
     def end(self) -> Ended:
         code = self.process.wait(2 * PATIENCE_S)
@@ -62,16 +71,20 @@ class Operator:
     home: Path
 
     @contextmanager
-    def running(self, *words: str) -> Iterator[Running]:
+    def running(self, *words: str, on_terminal: bool = False) -> Iterator[Running]:
         """The command is killed if it outlives the block. A failed test shows what it printed."""
         self.home.mkdir(exist_ok=True)
         login = (f"--ssh-config={self.lab.ssh_config}", *(f"--host={n}" for n in self.lab.nodes))
+        argv = [str(PROGRAM), *words, *login]
+        if on_terminal:
+            command = f"TERM=dumb exec {shlex.join(argv)}"
+            argv = ["script", "--quiet", "--return", "--command", command, "/dev/null"]
         with (
             NamedTemporaryFile() as output,
             subprocess.Popen(
-                [PROGRAM, *words, *login],
+                argv,
                 env={"PATH": "/usr/bin:/bin", "HOME": str(self.home), "PYTHONUNBUFFERED": "1"},
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.PIPE if on_terminal else subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
             ) as process,
@@ -82,6 +95,13 @@ class Operator:
             finally:
                 process.kill()
                 print(f"{self.home.name}$ vmferry", *words, f"\n{running.said}")  # noqa: T201
+
+    @contextmanager
+    def planning(self, *words: str) -> Iterator[Running]:
+        """Run a command on a terminal, and leave its plan open until `Running.confirm`."""
+        with self.running(*words, on_terminal=True) as running:
+            running.until(lambda: QUESTION.search(running.said), "its question")
+            yield running
 
     def run(self, *words: str) -> Ended:
         with self.running(*words) as running:

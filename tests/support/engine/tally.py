@@ -17,6 +17,7 @@ class Cause(StrEnum):
     CONFIRMED = "rebooted as confirmed"
     WARNED = "restarted as the plan had warned"
     POWER = "lost with their node's power"
+    OTHERS = "restarted by themselves or by a colleague"
 
 
 @dataclass
