@@ -160,6 +160,8 @@ def _warnings(
         yield from shutdowns.get(name, Shutdown()).remarks
         for text in describe_strays(cluster, name):
             yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
+    for failure in cluster.failures:
+        yield f"{failure.task} of {failure.resource} failed earlier on {failure.node}"
     for name in reboot.voters:
         yield f"{name} is in standby, but its vote counts: it has to stay up"
     for node in cluster.nodes:

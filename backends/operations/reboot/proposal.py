@@ -62,7 +62,7 @@ async def propose_reboot(
     draft = _draft(context, plan, carry_out)
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
-    verb, does = ("reboot", "Reboots") if plan.reboot.command else ("empty", "Empties")
+    does = "Reboots" if plan.reboot.command else "Empties"
     order = _describe_order(plan, context.backend.cluster.dc)
     without = f", without {some_of([*plan.left_out])}" if plan.left_out else ""
     summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
@@ -73,7 +73,7 @@ async def propose_reboot(
         warnings=(*draft.warnings, *_summarize(plan.problems)),
         risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
         refusal=None if plan.turns else "no node can be rebooted",
-        hazard=f"{verb} {nodes}",
+        hazard=f"reboot {nodes}" if plan.reboot.command else "",
     )
     return await complete(draft)
 

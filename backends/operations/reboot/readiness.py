@@ -23,7 +23,7 @@ from backends.operations.core.steps import (
     ProgressCallback,
     Stage,
 )
-from backends.operations.reboot.rules import why_not_now
+from backends.operations.reboot.rules import why_not_now, why_reboots_harm
 
 ASK_EVERY_S = 20.0
 PASSED_WITHIN_S = 4 * 3600.0
@@ -158,6 +158,8 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
 def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
     """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
     if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
+        raise Refused(reason)
+    if (reason := why_reboots_harm(backend.cluster, reboot, node)) is not None:
         raise Refused(reason)
 
 

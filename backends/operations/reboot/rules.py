@@ -18,11 +18,12 @@ from backends.analysis.states import node_state_text
 from backends.model import commands as build_commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
-from backends.model.cluster import VM, Cluster, NodeKind, NodeState
+from backends.model.cluster import VM, Cluster, Failure, NodeKind, NodeState, VMState
 from backends.model.overview import Row
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
+from backends.operations.change.proofs import is_meant_to_stop
 from backends.operations.change.vms import start_step, stop_step
 from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome, on_node
 
@@ -138,12 +139,43 @@ def _objections(cluster: Cluster, name: str, mark: str, standby: Collection[str]
         if event.status == "pending":
             yield f"{event.node} is being fenced"
     for failure in cluster.failures:
-        name, vm = failure.resource, cluster.vm(failure.resource)
-        migration = vm is not None and failed_migration(vm) is not None
-        yield (
-            f"{failure.task} of {name} has failed on {failure.node}: fix that, then run "
-            f"`vmferry {'abort' if migration else 'cleanup'} {name}`"
-        )
+        if not is_over(cluster, failure):
+            yield describe_failure(cluster, failure)
+
+
+def is_over(cluster: Cluster, failure: Failure) -> bool:
+    """Return whether the failure is only history, which Pacemaker keeps until a cleanup."""
+    vm = cluster.vm(failure.resource)
+    if vm is None:
+        resource = cluster.resource(failure.resource)
+        if resource is None or resource.failed:
+            return False
+        # Guests may need storage or a fence device on that very node.
+        return failure.node in dict(resource.roles)
+    if vm.failed or failed_migration(vm) is not None:
+        return False
+    if vm.state is VMState.STOPPED:
+        return is_meant_to_stop(vm)  # Otherwise the reboot erases the failure, and it starts.
+    return vm.state in (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
+
+
+def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str | None:
+    """Return a failure on a node that was rebooted before this one. Even if Pacemaker has recovered
+    from it, an update may be its cause, and the guests of `node` are about to move there."""
+    if not reboot.command:
+        return None  # Only a reboot erases the older failures.
+    earlier = reboot.nodes[: reboot.nodes.index(node)]
+    failures = (each for each in cluster.failures if each.node in earlier)
+    return next((describe_failure(cluster, each) for each in failures), None)
+
+
+def describe_failure(cluster: Cluster, failure: Failure) -> str:
+    name, vm = failure.resource, cluster.vm(failure.resource)
+    is_of_migration = vm is not None and failed_migration(vm) is not None
+    return (
+        f"{failure.task} of {name} has failed on {failure.node}: fix that, then run "
+        f"`vmferry {'abort' if is_of_migration else 'cleanup'} {name}`"
+    )
 
 
 def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None:

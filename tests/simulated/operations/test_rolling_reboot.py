@@ -11,6 +11,7 @@ from itertools import groupby
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import GiB, MiB
 from backends.journal.store import Journal
 from backends.model import commands
@@ -18,9 +19,11 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.proposal import propose_reboot
 from support.operations.acts import (
     continue_reboot,
     end_reboot,
@@ -194,6 +197,27 @@ async def test_failed_migration_stops_the_rolling_reboot(
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 1])
     await go_on(backend, journal)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 2])
+
+
+async def test_a_guest_that_crashes_on_a_rebooted_node_stops_the_rolling_reboot(backend, journal):
+    plan = await plan_rolling_reboot(backend, ["alpha", "charlie"])
+    first, second = plan.reboot.nodes
+    guest = next(each for each in backend.world.state.guests.values() if each.host == first)
+
+    def crash(progress: Progress) -> None:
+        if progress.text == f"checking whether {second} may leave service":
+            record_result(backend.world.state, guest, first, "monitor", 1, 0, "it died")
+
+    error = await failure_of(rolling_reboot(backend, plan, journal, crash))
+    assert f"monitor of {guest.id} has failed on {first}" in str(error)
+    assert backend.world.state.hosts[second].boots == 1
+
+
+@pytest.mark.parametrize(("command", "takes_word"), [(("reboot",), True), ((), False)])
+async def test_only_a_real_reboot_takes_a_typed_word(backend, journal, command, takes_word):
+    plan = await plan_rolling_reboot(backend, ["charlie"], command=command)
+    proposal = await propose_reboot(Context(backend, journal), plan)
+    assert bool(proposal.purpose) == takes_word
 
 
 async def test_on_fail_block_is_taken_back_after_each_move(
