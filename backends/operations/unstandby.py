@@ -39,6 +39,7 @@ from backends.operations.core.steps import (
     require_vm,
     settled,
 )
+from backends.operations.core.waiter import why_unpredictable
 from backends.operations.evacuation.run import last_evacuees
 from backends.operations.move.proposal import MoveProposal, propose_moves
 from backends.operations.move.targets import preview_targets, reject_moves, why_harmful
@@ -71,6 +72,7 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[tuple[str, 
         actions=actions,
         audited=PlannedMoves({}, (command,)),
         version=cluster.version,
+        refusal=why_unpredictable(cluster, actions),
         effects=(
             *describe_actions(cluster, actions),
             *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
@@ -95,6 +97,8 @@ async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -
 
     Raises `Unknown`; `Refused` before anything was sent; `WorkflowFailed` afterwards.
     """
+    if run.cluster.migrations:
+        await run.wait_for_migrations()
     backend, cluster = run.backend, run.cluster
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
@@ -116,10 +120,10 @@ def require_endable(cluster: Cluster, node: str) -> None:
         raise Refused("it is being fenced", where=node, fix="wait until that has ended")
     if reason := standby_unended(cluster, known):
         raise Refused(reason.reason, fix=reason.fix)
-    if migrating := [migration.vm for migration in cluster.migrations]:
+    if leaving := [each.vm for each in cluster.migrations if each.source == node]:
         raise Refused(
-            f"a migration is running ({', '.join(migrating)}), and a change now could restart "
-            "its guest",
+            f"a migration from there is running ({', '.join(leaving)}), and the end of the standby "
+            "could restart its guest",
             fix="wait until it has ended",
             where=node,
         )

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
-from backends.model.errors import Unknown
+from backends.model.errors import Refused, Unknown
 from backends.model.replace import replace
 from backends.operations.change.batch import propose_changes
 from backends.operations.change.kinds import SPECS
@@ -209,7 +209,9 @@ class ChangeAction:
 
     def objection(self, chosen: Selection) -> str | None:
         planned = self._meant(self._runner.backend.cluster, chosen)
-        return planned if isinstance(planned, str) else self._queue.objection()
+        if isinstance(planned, str):
+            return planned
+        return self._queue.objection_to_change(self._spec.names(chosen))
 
     def begin(self, chosen: Selection) -> None:
         planned = self._meant(self._runner.backend.cluster, chosen)
@@ -227,7 +229,8 @@ class ChangeAction:
         editor = PlanEditor(self._runner)
 
         async def make(variant: int) -> Confirmation:
-            self._queue.require_free()
+            if reason := self._queue.objection_to_change(names):
+                raise Refused(reason)
             kind, _, lifetime_s = variants[variant]
             changes = {name: _plan(backend.cluster, kind, name, lifetime_s) for name in names}
             if names[1:]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from backends.analysis.moves.queue import ItemState, QueueState
@@ -41,6 +41,17 @@ class QueueService:
         for action in self._runner.under_way:
             if action.whole_node:
                 return f"vmferry is {action.what}: wait until that ends; press t to see the queue"
+        return None
+
+    def objection_to_change(self, names: Collection[str]) -> str | None:
+        """Return why these cannot be changed now. An evacuation only reserves its own VMs."""
+        cluster = self._runner.backend.cluster
+        are_vms = all(cluster.vm(name) for name in names)
+        for action in self._runner.under_way:
+            is_evacuation = action.node is not None and not action.reboots_nodes
+            is_unrelated = is_evacuation and are_vms and set(names).isdisjoint(action.vms)
+            if action.whole_node and not is_unrelated:
+                return self.objection()
         return None
 
     def require_free(self, *, alone: bool = False) -> None:

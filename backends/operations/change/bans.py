@@ -26,7 +26,16 @@ def plan_constraint(request: Request) -> Change | str:
     if (node := request.node or vm.node) is None:
         return f"{vm.id} is not running: name the node"
     plan = _ban if request.kind is ChangeKind.BAN else _prefer
-    return why_unmanaged(vm) or plan(request.cluster, vm, node, request.lifetime_s)
+    reason = why_unmanaged(vm)
+    if reason and (vm.orphan or _would_move(vm, request.kind, node)):
+        return reason  # It would move once it is managed again, and nobody would protect it.
+    return plan(request.cluster, vm, node, request.lifetime_s)
+
+
+def _would_move(vm: VM, kind: ChangeKind, node: str) -> bool:
+    if kind is ChangeKind.BAN:
+        return node in vm.nodes
+    return any(each != node for each in vm.nodes)
 
 
 def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:

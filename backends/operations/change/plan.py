@@ -18,6 +18,7 @@ from backends.operations.change.kinds import SPECS
 from backends.operations.change.nodes import BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
 from backends.operations.change.pins import plan_pins
 from backends.operations.change.proofs import with_members
+from backends.operations.change.vms import TRYING_TO_RUN
 from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.simulation import predict_side_effects
 
@@ -91,6 +92,9 @@ def _in_cluster_maintenance(change: Change) -> Change:
 def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
     name, last, ids = change.vm, change.steps[-1], with_members(cluster, change.vm)
     own = [action for action in actions if action.primitive in ids]
+    vm = cluster.vm(name)
+    if change.kind is ChangeKind.STOP and vm is not None and vm.state in TRYING_TO_RUN:
+        return None  # There may be nothing to stop, but the role keeps it from starting.
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
@@ -99,7 +103,6 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
             why = f": {starts[0].reason}" if starts else " on any node"
             again = " again" if SPECS[change.kind].stops_guest else ""
             return f"Pacemaker would not start {name}{again}{why}"
-    vm = cluster.vm(name)
     elsewhere = vm is not None and vm.node not in (None, last.node)
     arrives = any(action.target == last.node and not action.is_blocked for action in own)
     if last.until == Outcome.PREFERRED and elsewhere and not arrives:

@@ -15,6 +15,10 @@ from backends.operations.change.proofs import is_meant_to_stop, is_stopped_role
 from backends.operations.change.request import Request
 from backends.operations.change.resources import MANAGED, ROLE
 
+_UP = frozenset({VMState.RUNNING, VMState.PAUSED})
+TRYING_TO_RUN = frozenset({VMState.STARTING, VMState.FAILED, VMState.STOPPED})
+"""The states in which a stop keeps Pacemaker from trying to start the VM."""
+
 
 def start(request: Request) -> Change | str:
     """Remove the role that keeps it stopped. If its group is stopped, it gets a role of its own;
@@ -48,7 +52,8 @@ def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
 
 def stop(request: Request) -> Change | str:
     vm = request.vm
-    return _why_not_stoppable(request) or request.change_vm(stop_step(vm), undo=start_step(vm))
+    reason = _why_not_stoppable(request, _UP if is_meant_to_stop(vm) else _UP | TRYING_TO_RUN)
+    return reason or request.change_vm(stop_step(vm), undo=start_step(vm))
 
 
 def restart(request: Request) -> Change | str:
@@ -119,11 +124,11 @@ def start_step(vm: VM) -> Step:
     return Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.RUNNING)
 
 
-def _why_not_stoppable(request: Request) -> str | None:
+def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> str | None:
     vm = request.vm
     if (down := why_no_libvirt(request.cluster, vm.node)) is not None:
         return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
-    if vm.state not in (VMState.RUNNING, VMState.PAUSED) or len(vm.nodes) != 1:
+    if vm.state not in states or len(vm.nodes) > 1:
         return standing_text(vm)
     return why_unmanaged(vm)
 

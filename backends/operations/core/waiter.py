@@ -6,6 +6,7 @@ import time
 from collections.abc import (
     Awaitable,
     Callable,
+    Iterable,
 )
 from contextlib import aclosing
 
@@ -19,7 +20,7 @@ from backends.model.errors import (
     Refused,
     WorkflowFailed,
 )
-from backends.model.plan import ActionKind
+from backends.model.plan import Action, ActionKind
 from backends.operations.core.steps import (
     follow_states,
     is_busy,
@@ -144,3 +145,15 @@ def require_progress(cluster: Cluster) -> None:
             f"the migration of {vm} does not end, because {cause.id} is {state}",
             fix=f"`vmferry abort {cause.id}` finds out where it runs",
         )
+
+
+def why_unpredictable(cluster: Cluster, actions: Iterable[Action]) -> str | None:
+    """Return a refusal if these actions concern a VM that is migrating.
+
+    The write waits for all migrations. But the scheduler was asked during the copy, when it answers
+    any change for that VM with a restart, so the plan would ask for the wrong consent.
+    """
+    for action in actions:
+        if cluster.migration(action.resource) is not None:
+            return f"this concerns {action.resource}, which is migrating; wait until it has arrived"
+    return None

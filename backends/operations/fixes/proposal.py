@@ -16,6 +16,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage
+from backends.operations.core.waiter import why_unpredictable
 from backends.operations.fixes.deferred import waits
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, warn_of_pcs
 from backends.operations.fixes.run import apply_fix, finish_fix
@@ -39,10 +40,12 @@ async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fi
     if not fixes:
         fix = "run the commands that the doctor shows"
         raise Refused("vmferry cannot fix any of this itself", fix=fix)
-    if migrating := ", ".join(migration.vm for migration in cluster.migrations):
-        raise Refused(f"a migration is running ({migrating}): a change now could reboot its guest")
+    if migrating := [each.vm for each in fixes if cluster.migration(each.vm)]:
+        raise Refused(f"{migrating[0]} is migrating, and a change now could reboot its guest")
     commands = tuple(command for each in fixes for command in each.commands)
     actions = await predict_side_effects(context.backend, commands)
+    if reason := why_unpredictable(cluster, actions):
+        raise Refused(reason)
     vms = some_of([*dict.fromkeys(each.vm for each in fixes)])
     changes = [in_short(each.commands) for each in fixes] if len(fixes) <= _MOST_LISTED else [vms]
     draft = Proposal(

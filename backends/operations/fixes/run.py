@@ -67,6 +67,8 @@ async def apply_fix(
         _defer(run, fix)
         run.say(Stage.DONE, f"{in_short(fix.commands)}: {when}")
         return
+    if run.cluster.migrations:
+        await run.wait_for_migrations()
     confirmed = await _confirmed(backend, fix, allow_reboot=allow_reboot, shown=shown)
     await run.require_permission(fix.commands)
     intent = _intent(run, fix, When.NOW, reboot=bool(confirmed))
@@ -157,19 +159,13 @@ async def _confirmed(
     backend: Backend, fix: VmFix, *, allow_reboot: bool, shown: Sequence[Action] | None
 ) -> tuple[str, ...]:
     """Return the VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused`
-    if that is missing, if a migration is running, or if the prediction has changed."""
+    if that is missing, or if Pacemaker would do more than was shown."""
     cluster = await backend.wait_for_answer()
     if silent := cluster.stale_pacemaker():
         raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")
-    if cluster.migrations:
-        migrating = ", ".join(migration.vm for migration in cluster.migrations)
-        raise Refused(
-            f"a migration is running ({migrating}), and a change now could restart its guest",
-            fix="wait until it has ended",
-        )
     actions = await predict_side_effects(backend, fix.commands)
-    if shown is not None and {each.what for each in shown} != {each.what for each in actions}:
-        now = " and ".join(map(str, actions)) or "do nothing"
+    if shown is not None and {each.what for each in actions} - {each.what for each in shown}:
+        now = " and ".join(map(str, actions))
         raise Refused(
             f"the cluster has changed since: Pacemaker would now {now}", fix="review the new plan"
         )

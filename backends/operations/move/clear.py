@@ -39,6 +39,7 @@ from backends.operations.core.series import Series, draft_series
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage, list_stuck_migrations, require_vm
+from backends.operations.core.waiter import why_unpredictable
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.recovery import blocking_migration
 from backends.operations.rescue.run import is_left_in_maintenance
@@ -114,8 +115,6 @@ async def _draft(
     edits, actions = await _choose_edits(backend, vm, abandoned)
     findings = context.report.findings if context.report else ()
     protective = tuple(why_bans_protect(vm, findings)) if vm else ()
-    migrating = ", ".join(migration.vm for migration in cluster.migrations)
-    refusal = f"a migration is running ({migrating}), and a change now could restart its guest"
     what = "leftover constraints" if not abandoned else "leftovers"
     others = (cluster.vm(r.resource) for r in abandoned if r.prefers and r.resource != name)
     of_others = tuple(each for other in others if other for each in other.constraints)
@@ -139,7 +138,7 @@ async def _draft(
             *(Remark(e.text, Level.CAUTION) for e in confined_by_bans(cluster, [vm] if vm else [])),
         ),
         warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
-        refusal=refusal if migrating else None,
+        refusal=why_unpredictable(cluster, actions),
     )
 
 
@@ -224,7 +223,7 @@ def _warn_of_deliberate(vm: VM) -> Iterator[str]:
 
 
 async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
-    """Remove the leftovers. Raises `Refused` if a migration is running or about to begin, or if
+    """Remove the leftovers. Raises `Refused` if the VM is migrating or about to, or if
     more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
     if not (run.records or (vm and vm.constraints)):
@@ -248,9 +247,9 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
             what = f"the cluster has changed since: {' and '.join(news)}"
             raise Refused(what, fix="review the new plan")
 
-    if migrating := ", ".join(migration.vm for migration in run.cluster.migrations):
-        what = f"a migration is running ({migrating}), and a change now could restart its guest"
-        raise Refused(what, fix="wait until it has ended")
+    if run.cluster.migration(name) is not None:
+        what = f"{name} is migrating, and the removal of its constraints could restart its guest"
+        raise Refused(what, fix="wait until it has arrived")
     intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
     with run.begin(intent) as part:
         try:

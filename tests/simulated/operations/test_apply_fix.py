@@ -125,16 +125,18 @@ async def test_a_read_only_backend_fixes_nothing(journal: Journal) -> None:
         )
 
 
-async def test_nothing_is_changed_while_something_is_migrated(
-    still: SimulatedBackend, journal: Journal
+async def test_a_fix_waits_for_the_migration_of_another_vm(
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
-    away = next(n.name for n in still.cluster.nodes if n.name != found(still, "web2").node)
-    typed(still, *commands.move("web2", away).argv)
-    await still.advance(3)
-    assert still.cluster.migrations
-    error = await failure_of(carry_out(apply_fix, still, HARMLESS, journal))
-    assert isinstance(error, Refused) and "web2" in str(error)
-    assert written(still) == []
+    away = next(n.name for n in backend.cluster.nodes if n.name != found(backend, "web2").node)
+    typed(backend, *commands.move("web2", away).argv)
+    await until(lambda: backend.cluster.migrations, "migrating")
+
+    def check(progress) -> None:
+        assert not (progress.is_command and backend.cluster.migrations)
+
+    await apply_fix(backend, HARMLESS, journal, report=check)
+    assert written(backend)
 
 
 async def test_fix_that_would_reboot_another_guest_is_refused(

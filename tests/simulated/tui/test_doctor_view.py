@@ -238,7 +238,7 @@ async def test_read_only_shows_the_fix_and_says_why_it_is_not_offered(journal: J
         assert not writes(operator)
 
 
-async def test_nothing_is_fixed_while_a_guest_is_being_migrated(
+async def test_a_fix_is_offered_while_another_guest_is_being_migrated(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(unfit, journal) as operator:
@@ -247,8 +247,8 @@ async def test_nothing_is_fixed_while_a_guest_is_being_migrated(
         await operator.until(lambda: bool(unfit.cluster.migrations), "migrating")
         await choose(operator, "resource: allow-migrate")
         await operator.press("f")
-        await operator.until_sees("a migration is running")
-        assert not operator.sees("Apply")
+        await operator.until_sees("Apply")
+        assert not writes(operator)
 
 
 async def test_the_selected_vm_has_its_checklist(unfit: SimulatedBackend, journal: Journal) -> None:

@@ -1,0 +1,86 @@
+"""What harms no guest needs no further option, whatever else is going on in the cluster."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.op_history import record_result
+from support.cli.scene import calm
+from support.operations.scene import boots, rebooted, typed
+from support.workflow_helpers import written
+
+
+def begin_copy(backend, vm, node):
+    typed(backend, "crm_resource", "--move", "--resource", vm, "--node", node)
+    backend.world.advance(3)
+    assert backend.world.cluster().migration(vm)
+
+
+def set_meta(backend, vm, name, value):
+    typed(backend, "crm_resource", "--resource", vm, "--meta", "-p", name, "-v", value)
+
+
+def remember_failure(backend, vm, node):
+    record_result(backend.world.state, backend.world.guest(vm), node, "monitor", 1, 0, "it died")
+
+
+@pytest.mark.parametrize("command", ["unstandby delta", "clear web1", "evacuate charlie"])
+def test_a_colleagues_migration_is_waited_for(vmferry, command):
+    backend = SimulatedBackend(4, 8, 1, 100.0, "calm")
+    typed(backend, "crm_standby", "--node", "delta", "--update", "on")
+    typed(backend, "crm_resource", "--ban", "--resource", "web1", "--node", "delta")
+    backend.world.advance(900)
+    begin_copy(backend, "web2", "charlie")
+    before = boots(backend)
+    ended = vmferry(*command.split(), "--yes", on=backend)
+    assert ended.code == 0, ended.err
+    assert "waiting" in ended.err
+    assert written(backend) and not rebooted(backend, before)
+
+
+def test_a_standby_is_not_ended_while_it_migrates_guests(vmferry):
+    backend = calm()
+    typed(backend, "crm_standby", "--node", "alpha", "--update", "on")
+    backend.world.advance(3)
+    assert vmferry("unstandby", "alpha", "--yes", on=backend).code == 4
+    assert written(backend) == []
+
+
+def test_a_failure_that_is_over_is_a_warning_for_a_rolling_reboot(vmferry):
+    backend = calm()
+    remember_failure(backend, "web1", "alpha")
+    ended = vmferry("rolling-reboot", "charlie", "--yes", on=backend)
+    assert ended.code == 0, ended.err
+    assert "monitor of web1 failed earlier on alpha" in ended.err
+
+
+def test_a_vm_that_cannot_start_can_be_told_to_stay_off(vmferry):
+    backend = calm()
+    backend.world.guest("staging").cannot_start_on = frozenset(backend.world.state.hosts)
+    set_meta(backend, "staging", "target-role", "Started")
+    backend.world.advance(60)
+    ended = vmferry("stop", "staging", "--yes", on=backend)
+    assert ended.code == 0, ended.err
+    assert backend.world.guest("staging").target_role == "Stopped"
+
+
+def test_a_vm_that_is_starting_can_be_stopped(vmferry):
+    backend = calm()
+    set_meta(backend, "staging", "target-role", "Started")
+    backend.world.advance(1)
+    assert backend.world.cluster().vm("staging").state.value == "starting"
+    ended = vmferry("stop", "staging", "--yes", on=backend)
+    assert ended.code == 0, ended.err
+    assert backend.world.guest("staging").host is None
+
+
+@pytest.mark.parametrize(
+    ("command", "node", "code"),
+    [("ban", "bravo", 0), ("prefer", "alpha", 0), ("ban", "alpha", 4), ("prefer", "bravo", 4)],
+)
+def test_a_vm_in_maintenance_takes_constraints_that_do_not_move_it(vmferry, command, node, code):
+    backend = calm()
+    set_meta(backend, "web1", "maintenance", "true")
+    ended = vmferry(command, "web1", node, "--yes", on=backend)
+    assert ended.code == code, ended.err
