@@ -130,7 +130,8 @@ async def test_a_fix_waits_for_the_migration_of_another_vm(
 ) -> None:
     away = next(n.name for n in backend.cluster.nodes if n.name != found(backend, "web2").node)
     typed(backend, *commands.move("web2", away).argv)
-    await until(lambda: backend.cluster.migrations, "migrating")
+    await backend.advance(3)
+    assert backend.cluster.migrations
 
     def check(progress) -> None:
         assert not (progress.is_command and backend.cluster.migrations)
