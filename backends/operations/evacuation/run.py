@@ -83,6 +83,8 @@ class Evacuation:
         Raises `Refused` before anything was sent; `WorkflowFailed`, which says which VMs are still
         there, afterwards.
         """
+        if self._run.cluster.migrations:
+            await self._run.wait_for_migrations()  # one may have begun while the plan was open
         plan, way, cluster = self._plan, self._way, await self._run.backend.wait_for_answer()
         if reason := objection(cluster, plan.node):
             raise Refused(reason, where=plan.node)

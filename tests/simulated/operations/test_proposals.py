@@ -162,12 +162,12 @@ async def test_both_front_ends_say_that_a_ban_protects_its_vm(journal, capsys):
         assert f"protects {banned} from a fault" in shown
 
 
-async def test_both_keep_a_standby_during_a_migration_between_other_nodes(context):
-    error = await failure_of(propose_unstandby(await copying(await emptied(context)), "charlie"))
-    assert "a migration is running (web1)" in error.what
+async def test_both_offer_to_end_a_standby_during_a_migration_between_other_nodes(context):
+    proposal = await propose_unstandby(await copying(await emptied(context)), "charlie")
+    assert proposal.refusal is None
     table = Table(context.backend, context.journal)
     action = EndStandbyAction(table.runner, table.queue, {})
-    assert action.objection(Selection("charlie")) == str(error)
+    assert action.objection(Selection("charlie")) is None
 
 
 async def test_the_board_moves_by_the_same_commands_as_the_command_line(context):
