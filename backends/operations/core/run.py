@@ -15,7 +15,7 @@ from collections.abc import (
 )
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, suppress
 from functools import partial
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
@@ -29,14 +29,17 @@ from backends.model.cluster import VM, Cluster
 from backends.model.consent import DEFAULT_TERMS, AcceptedLoss, MigrationTerms
 from backends.model.effects import begins_maintenance, meta_changed_by, moved_by
 from backends.model.errors import (
+    CommandFailed,
     Outdated,
     Refused,
     Unreachable,
 )
+from backends.model.meaning import REPEATABLE
 from backends.model.migration import Estimate
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
+from backends.model.text import with_reason
 from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_checked, require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
@@ -76,6 +79,10 @@ from backends.operations.core.waiter import (
 PROBED_WITHIN_S = 30.0
 _ATTEMPTS = 40
 """How often the checks of one write are made, if the cluster keeps changing."""
+_RETRIES = 2
+_RETRY_AFTER_S = 0.25
+"""Short, because a guard has to be in place before its copy ends."""
+_T = TypeVar("_T")
 
 Commands = Command | Callable[[Cluster], Iterable[Command]]
 """A function is asked again whenever the cluster has changed. Of several commands, all but the
@@ -214,7 +221,23 @@ class Run(Sender, frozen=True, kw_only=True):
         what `Writer.send` raises.
         """
         async with self.turn:
-            return await self._change(commands, stage, check, taken_back)
+            write = partial(self._change, commands, stage, check, taken_back)
+            return await self._retry_after_errors(write, commands, stage)
+
+    async def _retry_after_errors(
+        self, write: Callable[[], Awaitable[_T]], commands: Commands, stage: Stage
+    ) -> _T:
+        """Make a write, and again with all its checks if one of Pacemaker's tools returns an error.
+        A single error would otherwise cost a guard, or leave a hold or a constraint behind."""
+        for _ in range(_RETRIES):
+            try:
+                return await write()
+            except CommandFailed as error:
+                if not all(map(_is_repeatable, _list(commands, self.cluster))):
+                    raise
+                self.say(stage, with_reason("trying again", error.text))
+            await asyncio.sleep(_RETRY_AFTER_S)
+        return await write()
 
     async def _change(
         self, commands: Commands, stage: Stage, check: Check | None, taken_back: TakenBack
@@ -296,7 +319,8 @@ class Run(Sender, frozen=True, kw_only=True):
     ) -> None:
         """Journal and send at once. Only for what cannot wait: a hold, and the end of one that
         keeps a guest down. Raises what `Writer.send` raises."""
-        await self._rescue(commands, stage, check, is_urgent=True)
+        write = partial(self._rescue, commands, stage, check, is_urgent=True)
+        await self._retry_after_errors(write, commands, stage)
 
     async def after_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
@@ -304,7 +328,8 @@ class Run(Sender, frozen=True, kw_only=True):
         """Send a later step of a rescue, which simulates it itself. Wait only for the
         copies that a change would turn into a restart. The migrations that `check` foresees get
         their safeguards. Raises what `Writer.send` raises."""
-        await self._rescue(commands, stage, check, is_urgent=False)
+        write = partial(self._rescue, commands, stage, check, is_urgent=False)
+        await self._retry_after_errors(write, commands, stage)
 
     async def _rescue(
         self, commands: Commands, stage: Stage, check: Check | None, *, is_urgent: bool
@@ -462,6 +487,10 @@ async def start_run(
 
 def _list(commands: Commands, cluster: Cluster) -> list[Command]:
     return [commands] if isinstance(commands, Command) else [*commands(cluster)]
+
+
+def _is_repeatable(command: Command) -> bool:
+    return command.edit is not None or command.meaning.verb in REPEATABLE
 
 
 def _has_same_nodes(checked: Cluster, condition: Callable[[Cluster], bool], now: Cluster) -> bool:
