@@ -75,6 +75,18 @@ async def _protect_bystanders(
     return change, await predict_side_effects(backend, change.commands)
 
 
+async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
+    """Return a planned change with the further holds that its probes need by now, as after a new
+    order. Raises what `Backend.simulate` raises."""
+    if not any(step.until == Outcome.PROBED for step in change.steps):
+        return change
+    bystanders = await find_bystanders(
+        backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
+    )
+    planned = {step.bystander for step in change.steps}
+    return _with_holds(change, [hold for hold in bystanders.holds if hold.resource not in planned])
+
+
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
     """They end last: if the probe finds the resource stopped, it is started beside them."""
     begin = (Step(h.begin(change.vm), Outcome.IN_MAINTENANCE, bystander=h.resource) for h in holds)

@@ -16,7 +16,7 @@ from backends.model.overview import Fate, Row
 from backends.model.replace import replace
 from backends.operations.change.kinds import SPECS, warning_of
 from backends.operations.change.pins import pin_restart
-from backends.operations.change.plan import predict_change
+from backends.operations.change.plan import hold_new_bystanders, predict_change
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import finish_change, list_unmet, make_change
@@ -90,7 +90,8 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
 
 
 async def _run(proposal: Proposal[Change], run: Run) -> None:
-    await make_change(run, proposal.plan, confirmed=proposal.stopped)
+    change = await hold_new_bystanders(run.backend, proposal.plan)
+    await make_change(run, change, confirmed=proposal.stopped)
 
 
 def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:

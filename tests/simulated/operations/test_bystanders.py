@@ -43,6 +43,20 @@ async def test_refresh_holds_the_bystander_as_planned(
     assert any(held)
 
 
+async def test_refresh_holds_a_dependent_that_is_newer_than_its_plan(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    backend.world.guest("cache").colocated_with = None
+    change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
+    proposal = await propose_change(Context(backend, journal), change)
+    assert "cache" not in str(proposal.commands)
+    backend.world.guest("cache").after = ("web1",)
+    backend.world.state.configured()
+    held = []
+    await confirm(proposal, lambda _: held.append(found(backend, "cache").maintenance))
+    assert any(held)
+
+
 async def test_the_next_run_ends_the_holds_of_an_interrupted_abort(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
