@@ -89,6 +89,8 @@ def find_cause(
     node = cluster.node(before.node or "")
     if node is not None and node.standby and node.name not in scope.nodes:
         return Cause(f"somebody else has put {node.name} into standby", is_unrelated=True)
+    if node is not None and node.shutting_down and node.name not in scope.nodes:
+        return Cause(f"somebody else has stopped Pacemaker on {node.name}", is_unrelated=True)
     return None
 
 
