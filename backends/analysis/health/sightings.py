@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from backends.analysis.health.problems import Step
 from backends.analysis.op_history import failed_migration
-from backends.model.cluster import LOST, VM, Cluster, VMState
+from backends.model.cluster import LOST, VM, Cluster, NodeState, VMState
 from backends.model.text import all_of
 
 _CHANGING = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
@@ -23,7 +23,9 @@ def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
     """
     if _is_changing(cluster, vm):
         return False
-    awaits_probes = cluster.startup_probes and not vm.nodes and not vm.history
+    offline = {node.name for node in cluster.nodes if node.state is NodeState.OFFLINE}
+    can_be_found = cluster.startup_probes and offline.isdisjoint(found_on)
+    awaits_probes = can_be_found and not vm.nodes and not vm.history
     return len(found_on) > 1 or not (awaits_probes or set(found_on) <= set(vm.nodes))
 
 
