@@ -1,0 +1,198 @@
+"""A node is rebooted only if that is known to be harmless at that moment."""
+
+from functools import partial
+
+import pytest
+
+from backends.model import commands
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.findings import NO_ANSWER, Finding, ProbeResult, Report, State, Topic
+from backends.model.impact import MIGRATION_FAILS
+from backends.model.reboot import Pause
+from backends.model.replace import replace
+from backends.model.vm_settings import BlockedOperation
+from backends.operations.core.steps import Stage
+from backends.operations.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
+from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.proposal import propose_rest
+from backends.operations.reboot.readiness import PASSED_WITHIN_S, wait_until_dispensable
+from support.operations.acts import end_reboot, go_on, rolling_reboot
+from support.operations.scene import place, typed
+from support.operations.states import BLOCKED, NO_LIBVIRT, with_node, with_vm
+from support.storage.replicas import with_one_disk
+from support.workflow_helpers import carry_out, confirm_and_run
+
+EMPTIED = "crm_standby"
+
+
+async def plan(backend, **options):
+    return await plan_rolling_reboot(backend, ["alpha"], **options)
+
+
+def was_rebooted(backend):
+    return backend.world.state.hosts["alpha"].boots > 1
+
+
+def enable_autostart(backend):
+    backend.answers["alpha", "autostart"] = ProbeResult(0, "web2\n")
+
+
+def forbid_migration(backend):
+    guest = backend.world.guest("web1")
+    guest.allow_migrate = False
+    backend.world.state.touch(guest)
+
+
+def confine_a_vm(backend):
+    backend.world.guest("web2").cannot_start_on = frozenset({"alpha", "charlie"})
+
+
+def begin_another_reboot(backend):
+    typed(backend, *commands.mark_for_reboot("bravo", "bob").argv)
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (enable_autostart, "would run twice"),
+        (forbid_migration, "cannot migrate live"),
+        (confine_a_vm, "if bravo failed"),
+        (begin_another_reboot, "another rolling reboot"),
+    ],
+)
+async def test_turn_does_not_begin_if_a_danger_is_newer_than_the_plan(
+    backend, journal, event, reason
+):
+    planned = await plan(backend)
+    backend.before_sending("crm_attribute", lambda: event(backend))
+    with pytest.raises(Refused, match=reason):
+        await carry_out(rolling_reboot, backend, planned, journal)
+    assert place(backend, "web1") == "alpha"
+    assert backend.cluster.node("alpha").rolling_reboot is None
+
+
+@pytest.mark.parametrize(("step", "node"), [("crm_attribute", "alpha"), (EMPTIED, "bravo")])
+async def test_turn_waits_for_an_answer_about_quorum(backend, journal, step, node):
+    silence = {(name, "quorum"): NO_ANSWER for name in backend.world.state.hosts}
+    planned, waited = await plan(backend), []
+    backend.before_sending(step, lambda: backend.answers.update(silence))
+
+    def report(progress):
+        if progress.text.startswith("waiting for this to clear"):
+            waited.append((place(backend, "web1"), was_rebooted(backend)))
+            backend.answers.clear()
+
+    await rolling_reboot(backend, planned, journal, report)
+    assert waited == [(node, False)]
+    assert was_rebooted(backend)
+
+
+async def test_node_without_a_boot_id_is_not_rebooted(backend, journal):
+    backend.answers["alpha", BOOT_ID.name] = ProbeResult(1, "garbage")
+    with pytest.raises(WorkflowFailed, match="boot id of alpha cannot be read"):
+        await carry_out(rolling_reboot, backend, await plan(backend), journal)
+    assert not was_rebooted(backend)
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"),
+    [
+        (NO_ANSWER, "not known"),
+        (ProbeResult(0), "not known"),
+        (ProbeResult(1, "1 systemd /sbin/init"), "not known"),
+        (ProbeResult(0, "9 qemu-kvm qemu-kvm -name guest=scratch,debug"), "scratch"),
+    ],
+)
+async def test_only_a_whole_list_of_processes_proves_a_node_empty(backend, answer, reason):
+    backend.show(partial(replace, vms=(), resources=()))
+    backend.answers["alpha", PROCESSES.name] = answer
+    with pytest.raises(Refused, match=reason):
+        await require_empty(backend, "alpha")
+
+
+async def test_node_is_not_empty_while_pacemaker_has_a_vm_there(backend):
+    backend.answers["alpha", PROCESSES.name] = ProbeResult(0, "1 systemd /sbin/init")
+    with pytest.raises(Refused, match="web1"):
+        await require_empty(backend, "alpha")
+
+
+async def test_standby_does_not_end_before_libvirt_answers(backend, journal):
+    planned = await plan(backend)
+    backend.show(
+        lambda now: with_node(now, "alpha", **NO_LIBVIRT) if was_rebooted(backend) else now
+    )
+    with pytest.raises(WorkflowFailed, match="libvirt does not answer"):
+        await carry_out(rolling_reboot, backend, planned, journal)
+    assert backend.cluster.node("alpha").standby
+
+
+async def test_vm_that_a_colleague_has_placed_does_not_return(backend, journal):
+    await carry_out(rolling_reboot, backend, await plan(backend, pauses=[Pause.AFTER]), journal)
+    away = place(backend, "web1")
+    typed(backend, *commands.move_together({"web1": away}).argv)
+    await backend.advance(5)
+    await go_on(backend, journal)
+    assert place(backend, "web1") == away
+
+
+@pytest.mark.parametrize("name", ["web2", "db-primary"], ids=["restarts", "blocks"])
+async def test_vm_does_not_return_by_a_migration_that_would_fail(backend, name):
+    fault = Finding(
+        Topic.CPU, "model", State.WRONG, "it lacks avx", vm=name, impact=MIGRATION_FAILS
+    )
+    moves = []
+
+    async def move(wave):
+        moves.extend(wave)
+
+    with pytest.raises(WorkflowFailed, match="cannot return"):
+        await ReturnOfVMs(backend, {name: "alpha"}, (), Report((fault,)), move).run(lambda _: None)
+    assert not moves
+
+
+async def test_wait_that_never_ends_is_no_permission_to_go_on(backend, journal):
+    planned = await plan(backend)
+    backend.answers = {(name, "quorum"): NO_ANSWER for name in backend.world.state.hosts}
+
+    def let_hours_pass(progress):
+        if progress.text.startswith("waiting for this to clear"):
+            backend.world.state.now += PASSED_WITHIN_S
+
+    with pytest.raises(Refused, match="quorum"):
+        await rolling_reboot(backend, planned, journal, let_hours_pass)
+    with pytest.raises(Refused, match="quorum"):
+        await wait_until_dispensable(backend, "alpha", let_hours_pass)
+
+
+async def test_resync_is_waited_for_and_cannot_be_confirmed_away(backend):
+    with_one_disk(backend, "web1", "alpha", "Inconsistent")
+    planned = await plan(backend)
+    passing = {each.key for each in planned.problems if each.passes}
+    assert passing and passing.isdisjoint(planned.reboot.accepted)
+
+
+async def test_turn_is_planned_and_checked_again_if_its_standby_was_ended(backend, context):
+    planned = await plan(backend, pauses=[Pause.BEFORE])
+    await carry_out(rolling_reboot, backend, planned, context.journal)
+    typed(backend, *commands.delete_standby("alpha").argv)
+    confine_a_vm(backend)
+    await backend.advance(5)
+    rest = await propose_rest(context, accept_problems=False)
+    assert commands.standby("alpha", on=True) in rest.plan.commands
+    with pytest.raises(VmferryError, match="if bravo failed"):
+        await confirm_and_run(rest)
+    await confirm_and_run(await propose_rest(context, accept_problems=True))
+    assert was_rebooted(backend)
+
+
+async def test_block_that_an_older_release_has_set_stays_on_a_blocked_vm(backend, context):
+    planned = await plan(backend, pauses=[Pause.BEFORE])
+    await carry_out(rolling_reboot, backend, planned, context.journal)
+    [(path, _)] = context.journal.unfinished(backend.cluster)
+    entry = context.journal.lock(path)
+    entry.note(Stage.PREPARING, "protected", blocked=(BlockedOperation("web1", "web1-migrate_to"),))
+    entry.release()
+    backend.show(partial(with_vm, **BLOCKED))
+    with pytest.raises(VmferryError, match="would now stop web1"):
+        await carry_out(end_reboot, backend, context.journal)

@@ -1,0 +1,236 @@
+"""A rescue hands a VM back to Pacemaker only once it is known where its guest runs."""
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from backends.clusters.simulated.state import MiB
+from backends.model import commands
+from backends.model.cluster import Constraint, ConstraintKind, Operation, Phase, VMState
+from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
+from backends.model.findings import NO_ANSWER, ProbeResult
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.model.vm_settings import VMSettings
+from backends.operations.rescue.hazards import EndangeredCopies
+from backends.operations.rescue.proposal import propose_rescue
+from backends.operations.rescue.recovery import is_protected
+from backends.operations.rescue.run import objection
+from backends.operations.rescue.steps import RescueMode
+from support.operations.acts import move, rescue
+from support.operations.scene import left_behind, place, typed
+from support.operations.states import (
+    HEALTHY,
+    MIGRATE,
+    PROTECTED,
+    SILENCE,
+    UNCLEAN,
+    hold,
+    migrating,
+    with_node,
+    with_records,
+    with_vm,
+)
+from support.waiting import until
+from support.workflow_helpers import carry_out, confirm_and_run, cut_short, is_copying, written
+
+PROBING = "--refresh"
+JOB = ("alpha", "job web1")
+
+
+@pytest.fixture
+async def copying(backend):
+    """Let a colleague begin a copy of web1 to bravo, which takes about 15 s."""
+    backend.world.guest("web1").migration_speed_bytes_per_s = 4 * MiB
+    typed(backend, *commands.move("web1", "bravo").argv)
+    await until(lambda: any(m.phase is Phase.COPYING for m in backend.cluster.migrations), "a copy")
+
+
+async def abort(context):
+    return await confirm_and_run(await propose_rescue(context, "web1", RescueMode.ABORT))
+
+
+def is_held_and_running(backend):
+    guest = backend.world.guest("web1")
+    return (guest.maintenance, guest.runs_on, guest.boots) == (True, ("alpha",), 1)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "mode", "reason"),
+    [
+        (replace(migrating(), stale=SILENCE), RescueMode.ABORT, "does not answer"),
+        (migrating(phase=Phase.WAITING), RescueMode.ABORT, "not started yet"),
+        (migrating(phase=Phase.SWITCHING), RescueMode.ABORT, "already switched"),
+        (HEALTHY, RescueMode.RECOVER, "running"),
+        (with_vm(HEALTHY, state=VMState.BLOCKED), RescueMode.RECOVER, "blocked"),
+    ],
+)
+async def test_rescue_needs_a_running_or_a_failed_copy(backend, cluster, mode, reason):
+    backend.show(lambda _: cluster)
+    assert reason in objection(backend, cluster.vm("web1"), mode)
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"),
+    [
+        (NO_ANSWER, "no answer"),
+        (ProbeResult(1, "", "error: failed to get domain 'web1'"), "already switched"),
+    ],
+)
+async def test_abort_does_not_begin_unless_libvirt_shows_the_job(
+    backend, context, copying, answer, reason
+):
+    backend.answers[JOB] = answer
+    with pytest.raises(Refused, match=reason):
+        await abort(context)
+    assert not written(backend)
+
+
+async def test_vm_is_not_guarded_twice(backend, context, copying):
+    backend.show(lambda now: with_records(with_vm(now, maintenance=True), hold("web1", "web1")))
+    with pytest.raises(Refused, match="already guarded"):
+        await confirm_and_run(await propose_rescue(context, "web1", RescueMode.GUARD))
+    assert not written(backend)
+
+
+async def test_history_is_not_cleared_once_probes_have_been_turned_off(backend, context, copying):
+    backend.before_sending(
+        "domjobabort", lambda: backend.show(partial(replace, startup_probes=False))
+    )
+    with pytest.raises(WorkflowFailed, match="enable-startup-probes"):
+        await abort(context)
+    assert is_held_and_running(backend)
+    assert PROBING not in " ".join(written(backend))
+
+
+async def test_history_is_not_cleared_if_that_would_stop_another_guest(backend, context, copying):
+    stop = Action(ActionKind.STOP, "web2", "bravo")
+    backend.before_sending("domjobabort", lambda: backend.predict_also(PROBING, stop))
+    with pytest.raises(WorkflowFailed, match="would stop web2"):
+        await abort(context)
+    assert is_held_and_running(backend)
+
+
+async def test_vm_stays_held_while_its_job_survives_the_abort(backend, context, copying):
+    backend.answers[JOB] = ProbeResult(0, "Job type: Unbounded\nOperation: Outgoing migration\n")
+    with pytest.raises(WorkflowFailed, match="in spite of an abort"):
+        await abort(context)
+    assert is_held_and_running(backend)
+
+
+def with_stale_entry(cluster):
+    entry = Operation("alpha", "start", 1, 0, 0, 1.0)
+    return with_vm(cluster, history=(entry, *cluster.vm("web1").history))
+
+
+async def test_vm_stays_held_while_its_old_history_is_there(backend, context, copying):
+    backend.show(with_stale_entry)
+    with pytest.raises(WorkflowFailed, match="find out where it runs"):
+        await abort(context)
+    assert is_held_and_running(backend)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        partial(with_vm, nodes=("alpha", "bravo")),
+        partial(with_node, name="charlie", shutting_down=True),
+    ],
+    ids=["its domain is on two nodes", "a node answers no probe"],
+)
+async def test_vm_stays_held_until_its_place_is_certain(backend, context, copying, change):
+    doubts = [change]
+    backend.before_sending(
+        "domjobabort", lambda: backend.show(lambda now: change(now) if doubts else now)
+    )
+    aborting = asyncio.create_task(abort(context))
+    await asyncio.wait([aborting], timeout=20)
+    assert is_held_and_running(backend)
+    doubts.clear()
+    assert "not restarted" in (await aborting)[-1].text
+
+
+async def test_dependent_stays_held_while_a_node_awaits_its_fencing(backend, context, copying):
+    backend.world.guest("web2").after = ("web1",)
+    state = {}
+    backend.show(lambda now: with_node(now, "charlie", **state))
+    backend.before_sending(PROBING, lambda: state.update(UNCLEAN))
+    aborting = asyncio.create_task(abort(context))
+    await asyncio.wait([aborting], timeout=20)
+    assert backend.world.guest("web2").maintenance
+    state.clear()
+    await aborting
+    assert not left_behind(backend)
+
+
+async def test_hold_that_cannot_end_is_no_success(backend, context, copying):
+    backend.world.guest("web2").after = ("web1",)
+    end, stop = str(commands.release("web2", None)), Action(ActionKind.STOP, "web2", "bravo")
+    backend.before_sending(PROBING, lambda: backend.predict_also(end, stop))
+    with pytest.raises(WorkflowFailed, match="maintenance mode of web2 was not ended"):
+        await abort(context)
+    assert backend.world.guest("web2").maintenance
+
+
+async def test_guard_aborts_a_copy_to_a_node_that_shuts_down(backend, journal, copying):
+    state = {"shutting_down": True}
+    backend.show(lambda now: with_node(now, "bravo", **state))
+    asyncio.get_running_loop().call_later(5, state.clear)
+    await carry_out(rescue, backend, "web1", RescueMode.GUARD, journal)
+    assert (place(backend, "web1"), backend.world.guest("web1").boots) == ("alpha", 1)
+
+
+async def test_maintenance_mode_of_a_colleague_outlasts_the_abort(backend, context, copying):
+    typed(backend, *commands.set_maintenance("web1").argv)
+    await backend.refresh()
+    await abort(context)
+    assert is_held_and_running(backend)
+    assert "TRUE" not in " ".join(written(backend))
+
+
+@pytest.mark.parametrize(
+    "loss", [{"migrate_to_on_fail": "restart"}, {"settings": VMSettings(forgets_failures=True)}]
+)
+async def test_copy_that_loses_its_protection_needs_a_guard(backend, copying, loss):
+    copies = EndangeredCopies(backend)
+    backend.show(partial(with_vm, **PROTECTED))
+    assert not await copies.find(["web1"])
+    backend.show(partial(with_vm, **loss))
+    assert await copies.find(["web1"]) == {"web1"}
+
+
+async def test_only_the_vm_of_a_protected_move_counts_as_protected(backend, journal):
+    await cut_short(is_copying, move, backend, "web1", "bravo", journal)
+    protected = [
+        vm.id for vm in backend.cluster.vms if is_protected(journal, backend.cluster, vm.id)
+    ]
+    assert protected == ["web1"]
+
+
+@pytest.mark.parametrize("is_the_only_cause", [True, False])
+async def test_constraint_of_the_group_goes_only_if_the_vm_then_stays(
+    backend, context, copying, monkeypatch, is_the_only_cause
+):
+    moved = Constraint("cli-prefer-shop", "shop", "bravo", ConstraintKind.PREFER)
+    backend.configure("resources", '<group id="shop"/>')
+    backend.configure(
+        "constraints", f'<rsc_location id="{moved.id}" rsc="shop" node="bravo" score="INFINITY"/>'
+    )
+    backend.show(partial(with_vm, group="shop", group_constraints=(moved,)))
+    simulate = backend.simulate
+
+    async def move_again(edits):
+        is_cleared = is_the_only_cause and any("shop" in str(each) for each in edits)
+        is_released = commands.release("web1", None) in edits
+        return (MIGRATE,) if is_released and not is_cleared else await simulate(edits)
+
+    def intercept():
+        raise CommandFailed("the constraint of the group was to be removed")
+
+    backend.before_sending(PROBING, lambda: monkeypatch.setattr(backend, "simulate", move_again))
+    backend.before_sending(moved.id, intercept)  # The simulated world does not have it.
+    with pytest.raises(
+        VmferryError, match="was to be removed" if is_the_only_cause else "stays in maintenance"
+    ):
+        await abort(context)

@@ -1,0 +1,261 @@
+"""A shutdown takes no storage, Pacemaker or power from a guest that may still run."""
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from backends.clusters.simulated.domains import start_by_hand
+from backends.doctor.checks.storage import sanlock
+from backends.model.cluster import Fencing
+from backends.model.errors import CommandFailed, Refused, TimedOut, VmferryError, WorkflowFailed
+from backends.model.findings import NO_ANSWER, Facts, ProbeResult
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.operations.core.guests import DOMAINS, PROCESSES
+from backends.operations.core.proposal import Consent
+from backends.operations.power.obstacles import DLM, survey_nodes
+from backends.operations.power.shutdown import Depth, ShutdownOptions, propose_shutdown
+from backends.operations.reboot.boot_id import BOOT_ID
+from backends.operations.runner import run_proposal
+from support.operations.states import (
+    MIGRATE,
+    OFFLINE,
+    SILENCE,
+    START,
+    UNCLEAN,
+    service,
+    with_node,
+    with_resources,
+    with_vm,
+)
+from support.pacemaker import cibs
+from support.workflow_helpers import carry_out, confirm_and_run, written
+
+STOP_VMS, STOP_STORAGE = "stop the VMs", "stop storage"
+STORAGE = "shared-storage-mount"
+
+
+async def propose(context, depth=Depth.NODES):
+    return await propose_shutdown(context, ShutdownOptions(depth))
+
+
+async def shut_down(context, depth=Depth.NODES):
+    return await confirm_and_run(await propose(context, depth))
+
+
+def has_storage(backend):
+    return bool(backend.cluster.resource(STORAGE).roles)
+
+
+def has_pacemaker_everywhere(backend):
+    return all(host.online for host in backend.world.state.hosts.values())
+
+
+async def require_refusal(context, event, reason):
+    """Check that the event refuses both a new plan and one that is already open."""
+    earlier = await propose(context)
+    event()
+    assert reason in (await propose(context)).refusal
+    with pytest.raises(VmferryError, match=reason):
+        await confirm_and_run(earlier)
+    assert not written(context.backend)
+
+
+@pytest.mark.parametrize(
+    ("facts", "reason"),
+    [
+        ({"maintenance": True}, "maintenance mode"),
+        ({"quorum": False}, "no quorum"),
+        ({"stale": SILENCE}, "does not answer"),
+    ],
+)
+async def test_cluster_that_cannot_stop_its_vms_is_left_alone(backend, context, facts, reason):
+    await require_refusal(context, lambda: backend.show(partial(replace, **facts)), reason)
+
+
+@pytest.mark.parametrize("action", [Action(ActionKind.FENCE, "bravo"), MIGRATE, START], ids=str)
+async def test_stops_that_would_fence_a_node_or_place_a_vm_are_refused(backend, context, action):
+    await require_refusal(
+        context, lambda: backend.predict_also("Stopped", action), f"would {action}"
+    )
+
+
+async def test_stop_of_a_dependent_without_libvirt_is_refused(backend, context):
+    backend.world.guest("web2").after = ("web1",)
+    backend.world.stop_libvirt("bravo")
+    await backend.refresh()
+    assert "fenced" in (await propose(context, Depth.GUESTS)).refusal
+
+
+async def test_cluster_that_ignores_quorum_needs_none(backend, context):
+    backend.show(partial(replace, quorum=False, no_quorum_policy="ignore"))
+    assert (await propose(context)).refusal is None
+
+
+async def test_every_running_guest_needs_consent(backend, context):
+    proposal = await propose(context)
+    assert {*proposal.stopped} == {"web1", "web2", "db-primary"}
+    with pytest.raises(Refused):
+        await carry_out(run_proposal, proposal, Consent(("web1", "web2")))
+    assert not written(backend)
+
+
+@pytest.mark.parametrize("probes", [(DOMAINS, PROCESSES), (DLM,), (sanlock.STATUS,)])
+async def test_storage_stays_if_a_node_answers_only_in_part(backend, context, probes):
+    backend.answers = {("bravo", each.name): NO_ANSWER for each in probes}
+    with pytest.raises(WorkflowFailed, match="not known what runs on bravo"):
+        await shut_down(context)
+    assert has_storage(backend)
+
+
+@pytest.mark.parametrize(
+    ("state", "is_denied", "is_absent"),
+    [(OFFLINE, False, True), (OFFLINE, True, False), (UNCLEAN, False, False), ({}, False, False)],
+)
+async def test_silent_node_counts_as_off_only_if_it_has_left_cleanly(
+    backend, state, is_denied, is_absent
+):
+    backend.show(lambda now: with_node(now, "bravo", **state))
+    backend.cut_off("bravo", denied=is_denied)
+    survey = await survey_nodes(backend)
+    assert (bool(survey.absent), bool(survey.other_guests)) == (is_absent, not is_absent)
+
+
+async def test_node_outside_the_cluster_is_asked_for_its_guests(backend):
+    backend.show(lambda now: with_node(now, "bravo", **OFFLINE))
+    assert (await survey_nodes(backend)).guests["web2"] == "bravo"
+
+
+async def test_storage_stays_under_a_guest_that_has_survived_its_stop(backend, context):
+    backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web2\n")
+    with pytest.raises(WorkflowFailed, match="web2 still runs on bravo"):
+        await shut_down(context)
+    assert has_storage(backend)
+
+
+async def test_storage_stays_under_a_lockspace(backend, context):
+    agent = 'class="ocf" provider="heartbeat" type="Filesystem"'
+    backend.configure("resources", cibs.vm("fs", None, "", {"directory": "/vm"}, agent))
+    backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(0, "s space:2:/vm/leases:0\n")
+    proposal = await propose(context)
+    assert "will end after the guests" in proposal.effects[0].text
+    with pytest.raises(WorkflowFailed, match="could reset bravo"):
+        await confirm_and_run(proposal)
+    assert has_storage(backend)
+
+
+async def test_pacemaker_stays_while_storage_is_active(backend, context):
+    backend.show(
+        lambda now: with_resources(now, service("nfs", "bravo", managed=False, orphan=True))
+    )
+    proposal = await propose(context)
+    assert "will end after the storage" in proposal.effects[0].text
+    with pytest.raises(WorkflowFailed, match="nfs cannot be stopped"):
+        await confirm_and_run(proposal)
+    assert has_pacemaker_everywhere(backend)
+
+
+async def test_pacemaker_stays_while_a_resource_is_starting(backend, context):
+    backend.show(lambda now: with_resources(now, service("nfs", pending="Starting", orphan=True)))
+    with pytest.raises(WorkflowFailed, match="nfs did not stop"):
+        await shut_down(context)
+    assert has_pacemaker_everywhere(backend)
+
+
+async def test_storage_stays_while_a_node_is_unclean(backend, context):
+    backend.before_sending(
+        STOP_VMS, lambda: backend.show(lambda now: with_node(now, "bravo", **UNCLEAN))
+    )
+    with pytest.raises(WorkflowFailed, match="bravo is unclean"):
+        await shut_down(context)
+    assert has_storage(backend)
+
+
+async def test_guest_that_is_started_by_hand_meanwhile_keeps_its_node(backend, context):
+    backend.before_sending(
+        STOP_STORAGE, lambda: start_by_hand(backend.world.state, "scratch", "bravo")
+    )
+    with pytest.raises(WorkflowFailed, match="scratch runs on bravo"):
+        await shut_down(context)
+    assert has_pacemaker_everywhere(backend)
+
+
+@pytest.mark.parametrize("step", [STOP_VMS, "crm_attribute"])
+async def test_vm_that_is_enabled_meanwhile_ends_the_shutdown(backend, context, step):
+    backend.before_sending(step, lambda: backend.show(partial(with_vm, target_role=None)))
+    with pytest.raises(WorkflowFailed, match="enabled web1"):
+        await shut_down(context)
+    assert has_pacemaker_everywhere(backend)
+    assert has_storage(backend) is (step == STOP_VMS)
+
+
+async def test_corosync_stays_if_pacemaker_does_not_stop_on_one_node(backend, context):
+    def fail():
+        raise CommandFailed("the job was cancelled")
+
+    backend.before_sending("systemctl stop pacemaker", fail)
+    with pytest.raises(WorkflowFailed, match="the job was cancelled"):
+        await shut_down(context)
+    assert not {"systemctl stop corosync", "systemctl poweroff"} & {*written(backend)}
+
+
+@pytest.mark.parametrize("command", ["systemctl stop pacemaker", "systemctl poweroff"])
+async def test_command_that_is_lost_is_repeated(backend, context, command):
+    def lose():
+        raise TimedOut("no answer")
+
+    backend.before_sending(command, lose)
+    await shut_down(context)
+    assert written(backend).count(command) == 3
+
+
+async def test_node_that_stays_up_is_named(backend, context):
+    still_up = Facts("bravo", {BOOT_ID.name: ProbeResult(0, "1")})
+    backend.before_sending("poweroff", lambda: backend.failures.update(bravo=still_up))
+    with pytest.raises(WorkflowFailed, match="bravo still answers"):
+        await shut_down(context)
+
+
+@pytest.mark.parametrize("depth", list(Depth))
+async def test_shutdown_goes_as_far_as_its_plan_and_no_further(backend, context, depth):
+    proposal = await propose(context, depth)
+    await confirm_and_run(proposal)
+    for commands in ([*map(str, proposal.commands)], written(backend)):
+        assert ("systemctl stop pacemaker" in commands) is (depth >= Depth.PACEMAKER)
+        assert ("systemctl poweroff" in commands) is (depth is Depth.NODES)
+
+
+async def test_plan_knows_that_the_nodes_serve_storage(backend, context):
+    assert not (await propose(context)).plan.serves_storage
+    backend.answers["bravo", "processes"] = ProbeResult(0, "7 ceph-osd /usr/bin/ceph-osd\n")
+    assert (await propose(context)).plan.serves_storage
+
+
+async def test_storage_stays_while_a_vm_has_a_pending_operation(backend, context):
+    busy = []
+    backend.show(lambda now: replace(now, busy_resources=(*now.busy_resources, *busy)))
+    backend.before_sending(STOP_VMS, lambda: busy.append("web1"))
+    stopping = asyncio.create_task(shut_down(context, Depth.STORAGE))
+    await asyncio.wait([stopping], timeout=60)
+    assert has_storage(backend)
+    busy.clear()
+    await stopping
+
+
+async def test_silence_of_all_nodes_is_not_taken_for_a_finished_shutdown(backend, context):
+    await shut_down(context, Depth.PACEMAKER)
+    for node in backend.world.state.hosts:
+        backend.cut_off(node)
+    with pytest.raises(WorkflowFailed, match="no node answers"):
+        await shut_down(context)
+
+
+async def test_last_line_names_only_a_fencing_during_the_shutdown(backend, context):
+    events = backend.world.state.fencing
+    events.append(Fencing("alpha", "reboot", "success"))
+    await backend.refresh()
+    new = Fencing("bravo", "reboot", "success"), Fencing("charlie", "reboot", "failed")
+    backend.before_sending(STOP_VMS, lambda: events.extend(new))
+    result = (await shut_down(context, Depth.GUESTS))[-1].text
+    assert result.startswith("all guests have stopped; bravo was fenced meanwhile.")

@@ -1,0 +1,110 @@
+"""The start of a cluster leaves a VM stopped if starting it could do harm."""
+
+from functools import partial
+
+import pytest
+
+from backends.model import commands
+from backends.model.errors import Unknown, WorkflowFailed
+from backends.model.findings import NO_ANSWER, ProbeResult
+from backends.model.replace import replace
+from backends.operations.core.guests import DOMAINS
+from backends.operations.power.edits import list_homes
+from backends.operations.power.shutdown import Depth, ShutdownOptions, propose_shutdown
+from backends.operations.power.start import StartOptions, propose_start
+from support.operations.scene import typed
+from support.operations.states import NO_LIBVIRT, with_node
+from support.storage.replicas import on_drbd, split
+from support.workflow_helpers import confirm_and_run
+
+
+@pytest.fixture(autouse=True)
+async def shut_down(context):
+    await confirm_and_run(await propose_shutdown(context, ShutdownOptions(Depth.GUESTS)))
+
+
+async def propose(context, **options):
+    return await propose_start(context, StartOptions(wait_s=10, **options))
+
+
+async def start(context, **options):
+    await confirm_and_run(await propose(context, **options))
+
+
+def list_down(backend):
+    return {guest.id for guest in backend.world.state.guests.values() if guest.host is None}
+
+
+async def test_guest_that_already_runs_is_not_started_again_nor_is_its_dependent(backend, context):
+    backend.world.guest("web2").after = ("web1",)
+    backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web1\n")
+    with pytest.raises(WorkflowFailed, match=r"did not start web1.*web1 has to start first"):
+        await start(context)
+    assert list_down(backend) == {"web1", "web2"}
+
+
+async def test_vm_does_not_start_elsewhere_on_a_replica_that_may_be_stale(backend, context):
+    on_drbd(backend, "web1", split("alpha"))
+    typed(backend, *commands.standby("alpha", on=True).argv)
+    await backend.advance(5)
+    with pytest.raises(WorkflowFailed, match="did not start web1"):
+        await start(context)
+    assert list_down(backend) == {"web1"}
+
+
+async def test_vm_does_not_start_where_libvirt_is_down(backend, context):
+    backend.show(lambda now: with_node(now, "alpha", **NO_LIBVIRT))
+    with pytest.raises(WorkflowFailed, match=r"did not start web1.*libvirt is down"):
+        await start(context, without=("alpha",))
+    assert list_down(backend) == {"web1"}
+
+
+async def test_vm_does_not_start_on_storage_that_hangs(backend, context):
+    backend.answers["alpha", "missing files"] = NO_ANSWER
+    with pytest.raises(WorkflowFailed, match="alpha or its storage does not answer"):
+        await start(context)
+    assert list_down(backend) == {"web1"}
+
+
+async def test_vm_starts_once_its_storage_answers(backend, context):
+    backend.answers["alpha", "missing files"] = NO_ANSWER
+    backend.before_sending("web2", backend.answers.clear)
+    await start(context)
+    assert not list_down(backend)
+
+
+async def test_cluster_in_maintenance_mode_is_refused(backend, context):
+    backend.show(partial(replace, maintenance=True))
+    assert "maintenance mode" in (await propose(context)).refusal
+
+
+async def test_misspelt_name_is_not_taken_for_a_node_to_do_without(context):
+    with pytest.raises(Unknown):
+        await propose(context, without=("alpah",))
+
+
+async def test_vms_that_the_plan_did_not_show_are_not_started(backend, context):
+    proposal = await propose(context)
+    older = replace(proposal, plan=replace(proposal.plan, homes={"web1": "alpha"}))
+    with pytest.raises(WorkflowFailed, match="more VMs than the plan"):
+        await confirm_and_run(older)
+    assert len(list_down(backend)) == 3
+
+
+@pytest.mark.parametrize(("at_once", "started"), [(1, 1), (3, 3)])
+async def test_start_gives_way_to_a_new_shutdown(backend, context, at_once, started):
+    def disable_all(cluster):
+        vms = (replace(vm, own_target_role="Stopped") for vm in cluster.vms)
+        return replace(cluster, vms=tuple(vms))
+
+    backend.show(disable_all)
+    with pytest.raises(WorkflowFailed, match="stopped the VMs again"):
+        await start(context, at_once=at_once)
+    assert len(list_down(backend)) == 3 - started
+    assert len(list_homes(backend.cluster)) == 3
+
+
+async def test_vm_that_does_not_come_up_is_no_success(backend, context):
+    backend.world.guest("web1").cannot_start_on = frozenset(backend.world.state.hosts)
+    with pytest.raises(WorkflowFailed, match="web1 is not running"):
+        await start(context)

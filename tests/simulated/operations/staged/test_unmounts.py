@@ -1,0 +1,106 @@
+"""The stop of a file system counts as the stop of each guest that may have a file there."""
+
+from functools import partial
+
+import pytest
+
+from backends.analysis.stops import stopped_guests
+from backends.model.cluster import UnmanagedDomain
+from backends.model.findings import NO_ANSWER, ProbeResult
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.operations.core.unmounts import add_killed_guests, find_killed_domains
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from support.operations.states import MIGRATE, service, with_node, with_resources, with_vm
+from support.pacemaker import cibs
+
+AGENT = 'class="ocf" provider="heartbeat" type="Filesystem"'
+UNMOUNT = Action(ActionKind.STOP, "fs", "alpha")
+VOLUME = "<disk type='volume'><source pool='p' volume='v'/><target dev='vda'/></disk>"
+
+
+def file_disk(path):
+    return f"<disk type='file'><source file='{path}'/><target dev='vda'/></disk>"
+
+
+def mount(backend, name="fs", directory="/vm", **parameters):
+    backend.configure(
+        "resources", cibs.vm(name, None, "", {"directory": directory, **parameters}, AGENT)
+    )
+    resource = service(name, "alpha", agent="ocf:heartbeat:Filesystem")
+    backend.show(lambda now: with_resources(now, resource))
+
+
+def attach(backend, disk, guest="web1"):
+    xml = f"<domain type='kvm'><name>{guest}</name><devices>{disk}</devices></domain>"
+    backend.answers["alpha", f"disks of {guest}"] = ProbeResult(0, xml) if disk else NO_ANSWER
+
+
+def add_unmanaged_guest(backend):
+    backend.show(partial(with_node, name="alpha", unmanaged_domains=(UnmanagedDomain("scratch"),)))
+    attach(backend, file_disk("/vm/scratch.img"), "scratch")
+    attach(backend, file_disk("/other/web1.img"))
+
+
+async def list_stopped(backend, *transitions):
+    return stopped_guests(backend.cluster, await add_killed_guests(backend, transitions))
+
+
+@pytest.mark.parametrize(
+    ("disk", "is_killed"),
+    [
+        (file_disk("/vm/web1.img"), True),
+        (file_disk("/vm2/web1.img"), False),
+        (file_disk("/vm/inner/web1.img"), False),
+        (VOLUME, True),
+        (None, True),
+    ],
+    ids=["on it", "beside it", "on a mount below it", "unknown volume", "no answer"],
+)
+async def test_guest_is_killed_unless_its_files_are_known_to_be_elsewhere(backend, disk, is_killed):
+    mount(backend)
+    mount(backend, "inner", "/vm/inner")
+    attach(backend, disk)
+    assert await list_stopped(backend, (UNMOUNT,)) == (("web1",) if is_killed else ())
+
+
+async def test_symbolic_links_are_followed(backend):
+    mount(backend)
+    attach(backend, file_disk("/link/web1.img"))
+    backend.answers["alpha", "real paths"] = ProbeResult(0, "/vm/web1.img\n/vm\n")
+    assert await list_stopped(backend, (UNMOUNT,)) == ("web1",)
+
+
+async def test_migration_saves_a_guest_only_if_it_comes_first(backend):
+    mount(backend)
+    attach(backend, file_disk("/vm/web1.img"))
+    blocked = replace(MIGRATE, reason="blocked: no quorum")
+    assert await list_stopped(backend, (MIGRATE, UNMOUNT)) == ("web1",)
+    assert await list_stopped(backend, (blocked,), (UNMOUNT,)) == ("web1",)
+    assert not await list_stopped(backend, (MIGRATE,), (UNMOUNT,))
+    backend.configure("constraints", '<rsc_order id="o" first="fs" then="web1"/>')
+    assert not await list_stopped(backend, (MIGRATE, UNMOUNT))
+
+
+async def test_unmount_that_may_not_kill_gets_the_node_fenced(backend):
+    mount(backend, force_unmount="false")
+    add_unmanaged_guest(backend)
+    actions = await add_killed_guests(backend, [(UNMOUNT,)])
+    assert str(actions[-1]) == "fence alpha"
+    assert await find_killed_domains(backend, actions) == {"scratch": "alpha is fenced"}
+
+
+async def test_guest_without_a_resource_is_named(backend):
+    mount(backend)
+    add_unmanaged_guest(backend)
+    assert (await find_killed_domains(backend, [UNMOUNT])).keys() == {"scratch"}
+
+
+async def test_evacuation_needs_consent_for_a_guest_that_its_standby_kills(backend, context):
+    mount(backend)
+    attach(backend, file_disk("/vm/web1.img"))
+    backend.show(partial(with_vm, managed=False))
+    backend.world.guest("web1").managed = False
+    backend.predict_also("crm_standby", UNMOUNT)
+    assert (await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)).stopped == ("web1",)

@@ -1,0 +1,184 @@
+"""What moves and changes check between their plan and their write."""
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from backends.model.change import ChangeKind
+from backends.model.cluster import HypervisorState, LibvirtStatus, VMState
+from backends.model.errors import NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import MIGRATION_FAILS
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.model.vm_settings import VMSettings
+from backends.operations.change.plan import predict_change
+from backends.operations.change.proposal import propose_change
+from backends.operations.change.rules import plan_change
+from backends.operations.core.facts import require_live
+from backends.operations.core.safeguards import can_protect
+from backends.operations.core.steps import Stage
+from backends.operations.move.clear import propose_clear
+from backends.operations.move.start import can_run_together
+from backends.operations.unstandby import find_returns, propose_unstandby
+from support.operations.acts import make_change, move, next_start, planned_move
+from support.operations.scene import left_behind
+from support.operations.states import STANDBY, record, with_node, with_records, with_vm
+from support.waiting import until
+from support.workflow_helpers import (
+    at,
+    carry_out,
+    confirm_and_run,
+    cut_short,
+    found,
+    is_copying,
+    leave_room,
+    written,
+)
+
+HUNG = LibvirtStatus(HypervisorState.DOWN, is_late=True)
+STOP_WEB2 = Action(ActionKind.STOP, "web2", "bravo")
+
+
+def with_settings(cluster, **settings):
+    return with_vm(cluster, settings=replace(cluster.vm("web1").settings, **settings))
+
+
+@pytest.mark.parametrize("node", ["alpha", "bravo"])
+async def test_no_migration_begins_while_libvirt_hangs_at_one_end(backend, node):
+    backend.show(partial(with_node, name=node, hypervisor=HUNG))
+    with pytest.raises(Refused, match="hung"):
+        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+
+
+async def test_target_that_has_filled_up_needs_consent(backend):
+    backend.world.guest("web1").memory_bytes = 64 << 30
+    backend.world.state.touch(backend.world.guest("web1"))
+    leave_room(backend, bravo=1 << 20)
+    await backend.refresh()
+    await require_live(backend, {"web1": "bravo"}, lambda _: None, does_not_fit=["web1"])
+    with pytest.raises(Refused, match="would fail"):
+        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+
+
+async def test_failure_timeout_is_suspended_since_it_would_end_a_block(backend, journal):
+    backend.show(partial(with_settings, forgets_failures=True))
+    proposal = await planned_move(backend, "web1", "bravo", journal)
+    assert 'name="failure-timeout" value="0"' in str(proposal.commands[0])
+
+
+@pytest.mark.parametrize("operation", ["migrate_to", "migrate_from"])
+async def test_vm_that_could_only_be_half_protected_gets_a_warning(backend, journal, operation):
+    backend.show(partial(with_settings, **{operation: None}))
+    proposal = await planned_move(backend, "web1", "bravo", journal)
+    assert any("web1 cannot be protected" in each for each in proposal.warnings)
+    assert not await can_protect(backend, backend.cluster.vms)
+
+
+async def test_move_is_not_sent_bare_if_its_protection_is_denied(backend, journal):
+    def deny():
+        raise NotPermitted("permission denied")
+
+    backend.before_sending("on-fail", deny)
+    with pytest.raises(VmferryError, match="permission denied"):
+        await carry_out(move, backend, "web1", "bravo", journal)
+    assert not written(backend)
+
+
+async def test_old_history_is_not_cleared_if_that_would_stop_a_guest(backend, journal):
+    await carry_out(move, backend, "web1", "bravo", journal)
+    back = await planned_move(backend, "web1", "alpha", journal)
+    backend.predict_also("--refresh", STOP_WEB2)
+    with pytest.raises(VmferryError, match="stop web2"):
+        await confirm_and_run(back)
+    assert "--refresh" not in " ".join(written(backend))
+
+
+async def test_write_waits_for_a_move_that_a_colleague_has_just_sent(backend, context):
+    proposal = await propose_change(
+        context, plan_change(backend.cluster, ChangeKind.UNMANAGE, "web1")
+    )
+    records = [record("web2", prefers="charlie")]
+    backend.show(lambda now: with_records(now, *records))
+    changing = asyncio.create_task(confirm_and_run(proposal))
+    await asyncio.wait([changing], timeout=5)
+    assert not written(backend)
+    records.clear()
+    await changing
+
+
+async def test_moves_share_no_write_if_they_have_a_side_effect_together(backend):
+    plans = [await backend.plan([vm], "charlie") for vm in ("web1", "web2")]
+    assert await can_run_together(backend, plans)
+    backend.predict_also("web1", Action(ActionKind.MIGRATE, "db-primary", "charlie", "alpha"))
+    assert not await can_run_together(backend, plans)
+
+
+async def test_cluster_is_held_for_a_probe_if_a_bystander_cannot_be(backend):
+    backend.world.guest("web2").after = ("web1",)
+    backend.show(
+        partial(with_vm, name="web2", settings=VMSettings(maintenance_in_the_way=("rule",)))
+    )
+    predicted = await predict_change(
+        backend, plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
+    )
+    assert "maintenance-mode" in predicted.change.commands[0].argv
+    assert not predicted.stopped
+
+
+async def test_interrupted_power_off_does_not_cut_the_power_later(backend, journal):
+    change = plan_change(backend.cluster, ChangeKind.POWER_OFF, "web1")
+    await cut_short(at(Stage.FOLLOWING), make_change, backend, change, journal)
+    await next_start(backend, journal)
+    assert "destroy" not in " ".join(written(backend))
+
+
+async def test_change_without_an_effect_is_no_success(backend, journal):
+    change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
+    backend.show(partial(with_vm, maintenance=False))
+    with pytest.raises(WorkflowFailed, match="Pacemaker did nothing"):
+        await carry_out(make_change, backend, change, journal)
+    assert "--refresh" not in " ".join(written(backend))
+
+
+async def test_vm_gets_no_second_change_while_the_first_runs(backend, context):
+    restart, stop = [
+        await propose_change(context, plan_change(backend.cluster, kind, "web1"))
+        for kind in (ChangeKind.RESTART, ChangeKind.STOP)
+    ]
+    restarting = asyncio.create_task(confirm_and_run(restart))
+    await until(lambda: written(backend), "the first write")
+    with pytest.raises(Refused, match="still working"):
+        await confirm_and_run(stop)
+    await restarting
+
+
+async def test_standby_of_a_node_that_is_about_to_reboot_does_not_end(backend, context):
+    backend.show(partial(with_node, name="alpha", **STANDBY, rolling_reboot="bob"))
+    with pytest.raises(Refused, match="bob"):
+        await propose_unstandby(context, "alpha")
+
+
+async def test_constraint_of_a_running_move_is_no_leftover(backend, context):
+    backend.show(lambda now: with_records(now, record("web1", prefers="bravo")))
+    with pytest.raises(Refused, match="still working"):
+        await propose_clear(context, "web1")
+
+
+async def test_clear_recovers_a_blocked_vm_instead_of_removing_its_protection(backend, context):
+    backend.world.guest("web1").migration_speed_bytes_per_s = 8 << 20
+    backend.world.fail_next_migration("web1")
+    await cut_short(is_copying, move, backend, "web1", "bravo", context.journal)
+    await backend.advance(30)
+    assert found(backend, "web1").state is VMState.BLOCKED
+    await confirm_and_run(await propose_clear(context, "web1"))
+    assert (left_behind(backend), backend.world.guest("web1").boots) == ([], 1)
+
+
+async def test_vm_does_not_fail_back_by_a_migration_that_would_fail(context):
+    fault = Finding(Topic.CPU, "model", State.WRONG, "no avx", vm="web2", impact=MIGRATION_FAILS)
+    returns = await find_returns(
+        replace(context, report=Report((fault,))), "alpha", ["web2", "db-primary"]
+    )
+    assert returns.keys() == {"db-primary"}

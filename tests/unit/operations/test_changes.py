@@ -1,0 +1,141 @@
+"""Which changes of a VM are possible, and which states prove their steps."""
+
+import pytest
+
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.cluster import Failure, Operation, VMState
+from backends.model.replace import replace
+from backends.model.resources import Resource, ResourceKind
+from backends.model.vm_settings import VMSettings
+from backends.operations.change.proofs import is_reached
+from backends.operations.change.rules import plan_change
+from backends.operations.fixes.rules import VmFix, guests_stopped
+from support.operations.states import (
+    BLOCKED,
+    FAILED_COPY,
+    HEALTHY,
+    NO_LIBVIRT,
+    SILENCE,
+    STOPPED,
+    service,
+    with_node,
+    with_resources,
+    with_vm,
+)
+
+PROBE = Operation("alpha", "monitor", 9, 0, 0, 9.0)
+PENDING = {"history": (replace(PROBE, status=-1),)}
+DISABLED = {**STOPPED, "target_role": "Stopped"}
+PROBED = with_vm(HEALTHY, history=(PROBE,))
+
+
+def failed(cluster, name="web1", node="alpha"):
+    return replace(cluster, failures=(Failure(name, node, "monitor", 1, "", 1.0),))
+
+
+@pytest.mark.parametrize("kind", [ChangeKind.RESTART, ChangeKind.POWER_OFF])
+@pytest.mark.parametrize(
+    "cluster",
+    [
+        replace(HEALTHY, stale=SILENCE),
+        with_vm(HEALTHY, nodes=("alpha", "bravo")),
+        with_vm(HEALTHY, managed=False),
+        with_vm(HEALTHY, orphan=True),
+        with_node(HEALTHY, "alpha", **NO_LIBVIRT),
+    ],
+)
+def test_guest_is_not_ended_unless_pacemaker_has_it_under_control(cluster, kind):
+    assert isinstance(plan_change(HEALTHY, kind, "web1"), Change)
+    assert isinstance(plan_change(cluster, kind, "web1"), str)
+
+
+@pytest.mark.parametrize("kind", [ChangeKind.CLEANUP, ChangeKind.REFRESH])
+@pytest.mark.parametrize(
+    ("cluster", "name", "reason"),
+    [
+        (with_vm(HEALTHY, **BLOCKED), "web1", "vmferry abort web1"),
+        (replace(PROBED, startup_probes=False), "web1", "second time"),
+        (
+            with_vm(PROBED, settings=VMSettings(maintenance_in_the_way=("rule",))),
+            "web1",
+            "under a rule",
+        ),
+        (
+            replace(with_resources(HEALTHY, service("fs", "alpha")), startup_probes=False),
+            "fs",
+            "second time",
+        ),
+    ],
+)
+def test_history_is_not_cleared_if_a_restart_would_follow(cluster, name, reason, kind):
+    assert reason in plan_change(failed(cluster, name), kind, name)
+
+
+def test_cleanup_on_the_target_also_clears_the_departure_from_the_source():
+    arrived = with_vm(
+        HEALTHY, node="bravo", nodes=("bravo",), history=(replace(FAILED_COPY, rc=0),)
+    )
+    change = plan_change(failed(arrived, node="bravo"), ChangeKind.CLEANUP, "web1")
+    assert [step.node for step in change.steps if step.until == Outcome.PROBED] == [
+        "alpha",
+        "bravo",
+    ]
+
+
+def test_history_of_a_vm_is_not_cleared_along_with_its_group():
+    members = Resource("shop", ResourceKind.GROUP), service("ip", "alpha", parent="shop")
+    cluster = failed(with_resources(with_vm(HEALTHY, group="shop"), *members), "ip")
+    assert plan_change(cluster, ChangeKind.CLEANUP, "ip").commands == (
+        commands.reprobe("ip", "alpha"),
+    )
+    assert "one of its members" in plan_change(cluster, ChangeKind.REFRESH, "shop")
+
+
+@pytest.mark.parametrize(
+    ("outcome", "proof", "doubt"),
+    [
+        (Outcome.RUNNING, {}, {"nodes": ("alpha", "bravo")}),
+        (Outcome.RUNNING, {}, {"target_role": "Stopped"}),
+        (Outcome.RUNNING, {}, PENDING),
+        (Outcome.STOPPED, DISABLED, {"nodes": ("alpha",)}),
+        (Outcome.STOPPED, DISABLED, {"target_role": None}),
+        (Outcome.STOPPED, DISABLED, PENDING),
+        (Outcome.STOPPING, {"history": (replace(PROBE, task="stop", status=-1),)}, PENDING),
+        (
+            Outcome.STOPPING,
+            {"history": (replace(PROBE, task="stop", status=-1),)},
+            {"history": (replace(PROBE, task="stop"),)},
+        ),
+        (Outcome.PROBED, {"history": (PROBE,)}, PENDING),
+        (Outcome.UNMANAGED, {"own_managed": "false"}, {"own_managed": "true"}),
+    ],
+)
+def test_one_contrary_fact_keeps_a_step_from_being_proven(outcome, proof, doubt):
+    cluster = with_vm(HEALTHY, **proof)
+    assert is_reached(cluster, outcome, "web1", "alpha")
+    assert not is_reached(with_vm(cluster, **doubt), outcome, "web1", "alpha")
+
+
+def test_probe_is_not_proven_while_it_runs_or_the_failure_remains():
+    assert not is_reached(failed(PROBED), Outcome.PROBED, "web1", "alpha")
+    assert not is_reached(replace(HEALTHY, busy_resources=("fs",)), Outcome.PROBED, "fs", "alpha")
+
+
+DOWN = with_vm(HEALTHY, **STOPPED)
+
+
+@pytest.mark.parametrize(
+    "cluster",
+    [
+        HEALTHY,
+        with_vm(DOWN, nodes=("alpha",)),
+        with_vm(DOWN, **PENDING),
+        with_vm(DOWN, state=VMState.STARTING),
+        replace(DOWN, stale=SILENCE),
+    ],
+)
+def test_new_parameter_counts_as_a_restart_unless_the_vm_is_known_to_be_stopped(cluster):
+    fix = VmFix("web1", (), restarts=True, checks=())
+    assert not guests_stopped(DOWN, fix, ())
+    assert guests_stopped(cluster, fix, ()) == ("web1",)

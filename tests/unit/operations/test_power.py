@@ -1,0 +1,191 @@
+"""What the shutdown of a cluster stops, and what its start waits for."""
+
+from itertools import chain
+
+import pytest
+
+from backends.model.cluster import LibvirtStatus, NodeKind
+from backends.model.effects import meta_changed_by
+from backends.model.replace import replace
+from backends.model.resources import Resource, ResourceKind
+from backends.model.shutdown import SHUTDOWN, NodeMark, ResourceMark, Shutdown
+from backends.operations.power import edits, nodes, readiness
+from support.operations.states import (
+    BLOCKED,
+    HEALTHY,
+    NO_LIBVIRT,
+    OFFLINE,
+    SILENCE,
+    STANDBY,
+    STOPPED,
+    UNCLEAN,
+    record,
+    service,
+    with_node,
+    with_resources,
+    with_vm,
+)
+
+CLONE = Resource("clone", ResourceKind.CLONE)
+OWNER = record("")
+ALL = ["alpha", "bravo", "charlie"]
+
+
+def marked(cluster, *marks, nodes=()):
+    return replace(cluster, shutdown=Shutdown(marks, nodes))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "is_stopped"),
+    [
+        (HEALTHY, True),
+        (with_vm(HEALTHY, **STOPPED), True),
+        (with_node(HEALTHY, "alpha", **OFFLINE, **NO_LIBVIRT), True),
+        (with_vm(HEALTHY, orphan=True), False),
+        (with_vm(HEALTHY, **BLOCKED), False),
+        (with_vm(HEALTHY, maintenance=True), False),
+        (with_vm(HEALTHY, managed=False), False),
+        (with_vm(HEALTHY, target_role="Stopped"), False),
+        (with_node(HEALTHY, "alpha", maintenance=True), False),
+        (with_node(HEALTHY, "alpha", **NO_LIBVIRT), False),
+    ],
+)
+def test_vm_is_disabled_only_if_pacemaker_can_stop_it_now(cluster, is_stopped):
+    assert ("web1" in {*meta_changed_by(edits.stop_vms(cluster, OWNER))}) is is_stopped
+
+
+@pytest.mark.parametrize(
+    ("resources", "stopped"),
+    [
+        ([CLONE, service("fs", parent="clone")], {"fs"}),
+        ([Resource("pod", ResourceKind.BUNDLE), service("fs", parent="pod")], {"pod"}),
+        ([service("ipmi", agent="stonith:fence_ipmilan")], set()),
+        ([service("fs", orphan=True)], set()),
+        ([service("fs", own_target_role="Stopped")], set()),
+        ([replace(CLONE, own_target_role="Stopped"), service("fs", parent="clone")], set()),
+    ],
+)
+def test_fence_devices_and_disabled_resources_are_left_alone(resources, stopped):
+    write = edits.stop_services(with_resources(HEALTHY, *resources), OWNER)
+    assert {*meta_changed_by(write)} == stopped
+
+
+def test_mark_remembers_where_its_own_resource_was_promoted():
+    drbd = Resource("drbd", roles=(("alpha", "Promoted"), ("bravo", "Unpromoted")))
+    cluster = with_resources(HEALTHY, drbd, service("other", "bravo", role="Promoted"))
+    assert "nodes=alpha,bravo promoted=alpha by" in str(edits.stop_services(cluster, OWNER)[0])
+
+
+def test_repeated_shutdown_does_not_forget_where_stopped_resources_ran():
+    cluster = with_resources(with_vm(HEALTHY, **STOPPED), service("fs"))
+    marks = ResourceMark("web1", ("alpha",)), ResourceMark("fs", ("alpha",))
+    write = edits.stop_vms(marked(cluster, *marks), OWNER)
+    assert {*meta_changed_by(each for each in write if SHUTDOWN in each.argv)} == {"db"}
+
+
+def test_start_leaves_a_vm_that_somebody_has_enabled_where_it_is():
+    assert not edits.start_vms(["web1"], marked(HEALTHY, ResourceMark("web1", ("bravo",))))
+
+
+def test_end_of_the_start_does_not_enable_a_vm_that_somebody_has_stopped_again():
+    cluster = marked(with_vm(HEALTHY, own_target_role="Stopped"), ResourceMark("web1", ("alpha",)))
+    assert not any("target-role" in each.argv for each in edits.remove_marks((), cluster))
+
+
+def test_remote_nodes_and_the_quorum_device_start_before_pacemaker():
+    marks = (
+        NodeMark("alpha", (("corosync-qdevice", "enabled"), ("pacemaker", "enabled"))),
+        NodeMark("bravo", (("pacemaker_remote", "enabled"),)),
+    )
+    cluster = marked(with_node(HEALTHY, "bravo", kind=NodeKind.REMOTE), nodes=marks)
+    rounds = nodes.plan_start(cluster, ["alpha", "bravo"])
+    assert [(each.node, *each.argv[2:]) for each in chain(*rounds)] == [
+        ("bravo", "pacemaker_remote"),
+        ("alpha", "corosync", "corosync-qdevice"),
+        ("alpha", "pacemaker"),
+    ]
+    assert {each.node for each in chain(*nodes.plan_stop(cluster, marks))} == {"alpha"}
+
+
+@pytest.mark.parametrize(
+    ("facts", "expected"), [({}, ["alpha"]), ({"quorum": False}, ALL), ({"stale": SILENCE}, ALL)]
+)
+def test_start_expects_each_node_that_a_new_quorum_would_fence(facts, expected):
+    cluster = marked(replace(HEALTHY, **facts), ResourceMark("web1", ("alpha",)))
+    assert readiness.list_expected_nodes(cluster) == expected
+
+
+@pytest.mark.parametrize(
+    ("cluster", "missing"),
+    [
+        (HEALTHY, []),
+        (with_node(HEALTHY, "bravo", **OFFLINE), []),
+        (replace(HEALTHY, quorum=False, no_quorum_policy="ignore"), []),
+        (with_node(HEALTHY, "alpha", **OFFLINE), ["Pacemaker on alpha"]),
+        (with_node(HEALTHY, "alpha", shutting_down=True), ["Pacemaker on alpha"]),
+        (replace(HEALTHY, stale=SILENCE), ["Pacemaker on alpha"]),
+        (replace(HEALTHY, quorum=False), ["quorum"]),
+        (replace(HEALTHY, dc=None), ["quorum"]),
+        (with_node(HEALTHY, "bravo", **UNCLEAN), ["the fencing of bravo"]),
+    ],
+)
+def test_start_waits_for_a_stable_membership(cluster, missing):
+    assert readiness.find_missing_members(cluster, ["alpha"]) == missing
+
+
+def test_old_state_proves_no_quorum():
+    assert readiness.find_missing_members(replace(HEALTHY, stale=SILENCE), []) == ["quorum"]
+
+
+READY = service("drbd", "alpha", role="Promoted")
+WITHOUT_STORAGE = with_resources(HEALTHY, service("drbd"))
+MARKS = ResourceMark("drbd", ("alpha",), ("alpha",)), ResourceMark("web1", ("alpha",))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "missing"),
+    [
+        (with_resources(HEALTHY, READY), []),
+        (with_node(WITHOUT_STORAGE, "alpha", **STANDBY), []),
+        (WITHOUT_STORAGE, ["drbd"]),
+        (with_resources(HEALTHY, replace(READY, failed=True)), ["drbd"]),
+        (replace(with_resources(HEALTHY, READY), busy_resources=("drbd",)), ["drbd"]),
+        (with_resources(HEALTHY, CLONE, service("drbd", parent="clone")), ["drbd on alpha"]),
+        (with_resources(HEALTHY, service("drbd", "alpha")), ["the promotion of drbd"]),
+        (with_node(HEALTHY, "alpha", **NO_LIBVIRT), ["libvirt on alpha"]),
+        (with_node(HEALTHY, "alpha", hypervisor=LibvirtStatus()), ["libvirt on alpha"]),
+        (with_node(HEALTHY, "bravo", **NO_LIBVIRT), []),
+    ],
+)
+def test_vms_wait_for_all_that_ran_before_the_shutdown(cluster, missing):
+    assert [*readiness.find_missing_services(marked(cluster, *MARKS), {}, ())] == missing
+
+
+@pytest.mark.parametrize(
+    ("needs", "without"), [({"drbd": {"web1": False}}, []), ({}, ["drbd"]), ({}, ["alpha"])]
+)
+def test_vms_do_not_wait_for_what_needs_them_or_is_done_without(needs, without):
+    assert not [*readiness.find_missing_services(marked(WITHOUT_STORAGE, *MARKS), needs, without)]
+
+
+@pytest.mark.parametrize(
+    ("storage", "needs_promotion", "is_examined"),
+    [
+        (READY, True, True),
+        (service("drbd", "alpha"), False, True),
+        (service("drbd", "alpha"), True, False),
+        (service("drbd", "bravo"), False, False),
+    ],
+)
+def test_disks_are_examined_once_their_storage_runs(storage, needs_promotion, is_examined):
+    cluster, needs = with_resources(HEALTHY, storage), {"web1": {"drbd": needs_promotion}}
+    assert readiness.can_be_examined(cluster, needs, "web1", "alpha") is is_examined
+
+
+@pytest.mark.parametrize(("parent", "is_placed"), [(None, True), ("clone", False)])
+def test_service_starts_where_it_ran_unless_it_is_cloned(parent, is_placed):
+    cluster = with_resources(
+        HEALTHY, CLONE, service("fs", parent=parent, own_target_role="Stopped")
+    )
+    write = edits.start_services(marked(cluster, ResourceMark("fs", ("bravo",))))
+    assert any("bravo" in str(each) for each in write) is is_placed

@@ -1,0 +1,92 @@
+"""Which maintenance mode and which constraints a rescue may take for its own."""
+
+import pytest
+
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import Constraint, ConstraintKind, Phase
+from backends.model.record import TURN, Life, Setting
+from backends.operations.core.safeguards import Safeguard
+from backends.operations.rescue.policy import Copy, Situation, Step, next_step
+from backends.operations.rescue.run import effective_mode, make_intent
+from backends.operations.rescue.steps import RescueMode, list_removable
+from support.operations.states import (
+    HEALTHY,
+    PROTECTED,
+    UNCLEAN,
+    hold,
+    migrating,
+    record,
+    with_node,
+    with_records,
+    with_vm,
+)
+
+ABANDONED = hold("web1", "web1", "false", life=Life.ABANDONED)
+HELD = {"maintenance": True, "own_maintenance": commands.HELD}
+STUCK = migrating(phase=Phase.SWITCHING, **HELD)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "mode"),
+    [
+        (with_records(migrating(**HELD), hold("web1", "web1")), RescueMode.CUT),
+        (with_records(migrating(**HELD), hold("web1", "db")), RescueMode.ABORT),
+        (with_records(migrating(**HELD), ABANDONED), RescueMode.ABORT),
+        (with_records(STUCK, hold("web1", "web1")), RescueMode.CUT),
+        (with_records(STUCK, ABANDONED), RescueMode.RECOVER),
+        (STUCK, RescueMode.RECOVER),
+    ],
+)
+def test_abort_takes_over_only_a_guard_that_nobody_will_end(tmp_path, cluster, mode):
+    assert effective_mode(Journal(tmp_path), cluster, cluster.vm("web1"), RescueMode.ABORT) is mode
+
+
+def test_recovery_restores_the_value_from_before_an_abandoned_guard():
+    cluster = with_records(with_vm(HEALTHY, **HELD), ABANDONED)
+    assert make_intent(cluster, cluster.vm("web1"), RescueMode.RECOVER).maintenance == "false"
+
+
+def preferring(cluster, name, node):
+    return with_vm(
+        cluster,
+        name,
+        constraints=(Constraint(f"cli-prefer-{name}", name, node, ConstraintKind.PREFER),),
+    )
+
+
+def list_cleared(cluster):
+    intent = make_intent(cluster, cluster.vm("web1"), RescueMode.ABORT)
+    return [each.vm for each in list_removable(intent, cluster)]
+
+
+@pytest.mark.parametrize(("node", "cleared"), [("bravo", ["web1"]), ("charlie", [])])
+def test_abort_keeps_a_constraint_that_names_another_target(node, cleared):
+    assert list_cleared(preferring(migrating(), "web1", node)) == cleared
+
+
+@pytest.mark.parametrize(
+    ("own", "leader_on", "cleared"),
+    [
+        (record("web1"), "alpha", ["db"]),
+        (record("web1", Setting(TURN, "db")), "bravo", ["db"]),
+        (record("web1"), "bravo", []),
+        (record("web1", prefers="bravo"), "alpha", []),
+        (record("web1", run="another"), "alpha", []),
+    ],
+)
+def test_abort_also_ends_the_move_that_takes_the_vm_along(own, leader_on, cleared):
+    cluster = with_vm(preferring(migrating(), "db", "bravo"), "db", node=leader_on)
+    assert list_cleared(with_records(cluster, own, record("db", prefers="bravo"))) == cleared
+
+
+@pytest.mark.parametrize(
+    ("facts", "step"), [({}, Step.GUARD_AND_ABORT), (PROTECTED, Step.ABORT), (HELD, Step.ABORT)]
+)
+def test_copy_to_a_lost_target_is_aborted_bare_only_if_the_guest_survives_that(facts, step):
+    cluster = with_node(migrating(**facts), "bravo", **UNCLEAN)
+    safeguard = Safeguard("web1", 500, protect=True, dependents=("db",))
+    now = Situation(
+        cluster=cluster, vm=cluster.vm("web1"), safeguard=safeguard, copy=Copy("alpha", 300)
+    )
+    assert next_step(now) is step
