@@ -41,7 +41,7 @@ from backends.operations.core.steps import (
 )
 from backends.operations.core.waiter import why_unpredictable
 from backends.operations.evacuation.run import last_evacuees
-from backends.operations.move.proposal import MoveProposal, propose_moves
+from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
 from backends.operations.move.targets import preview_targets, reject_moves, why_harmful
 
 NOTICED_WITHIN_S = 30.0
@@ -227,7 +227,7 @@ async def _plan_returns(
 
 async def propose_return(context: Context, node: str, also: Sequence[str] = ()) -> MoveProposal:
     """Propose to move the node's former VMs back. Raises `Refused` if none can return."""
-    context = await with_report(context)
+    context = await with_report(context, awaits_jobs=True)
     verdicts, staying = await _plan_returns(context, node, also)
     if not verdicts:
         why = next((f". {vm} stays: {why}" for vm, why in staying.items()), "")
@@ -236,7 +236,8 @@ async def propose_return(context: Context, node: str, also: Sequence[str] = ()) 
     rows = [
         Row(vm, Fate.STAYS, require_vm(cluster, vm).node, why=why) for vm, why in staying.items()
     ]
-    return await propose_moves(context, f"Move VMs back to {node}", [*verdicts.values()], rows=rows)
+    title, options = f"Move VMs back to {node}", MoveOptions(are_optional=True)
+    return await propose_moves(context, title, [*verdicts.values()], options, rows=rows)
 
 
 UNSTANDBY = OperationSpec(

@@ -17,6 +17,8 @@ from backends.operations.change.vms import why_unmanaged
 
 _SET = {ConstraintKind.BAN: Outcome.AWAY, ConstraintKind.PREFER: Outcome.PREFERRED}
 _LIFTED = {ConstraintKind.BAN: Outcome.ALLOWED, ConstraintKind.PREFER: Outcome.NOT_PREFERRED}
+_REPEATED_WITHIN_S = 600
+"""A command that is repeated this much later still means the same expiry."""
 _UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
 
 
@@ -90,6 +92,18 @@ def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
     left_s = None if end is None else end - cluster.taken_at
     steps, undo = (_set(removed),), (_lift(removed),)
     return Change(kind, steps, undo, vm.id, vm.node or "", lifetime_s=left_s)
+
+
+def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
+    """Return whether the VM has such a constraint, for about as long as the request asks."""
+    for each in _having(request.vm, kind, node):
+        if each.expires is None:
+            return request.lifetime_s is None
+        end = _end(each)
+        if end is not None and request.lifetime_s is not None:
+            difference_s = abs(request.cluster.taken_at + request.lifetime_s - end)
+            return _holds(request.cluster, each) and difference_s <= _REPEATED_WITHIN_S
+    return False
 
 
 def _having(vm: VM, kind: ConstraintKind, node: str | None = None) -> tuple[Constraint, ...]:

@@ -70,6 +70,7 @@ async def finish_batch(run: Run, intent: BatchIntent) -> None:
         return
     if run.records:
         await remove_pins(run)
+    await settled(run.backend, {each.vm for each in intent.changes})
     run.entry.close("nothing left to send")
     text = f"nothing is left to send for {describe_batch(intent)}"
     unmet = [c.vm for c in intent.changes if not _is_reached(run.cluster, c, -1)]

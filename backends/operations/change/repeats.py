@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from backends.model.change import ChangeKind, Outcome
 from backends.model.cluster import ConstraintKind, NodeState
+from backends.operations.change.bans import lasts_as_asked
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.request import Request
 
@@ -83,8 +84,4 @@ def _has_state(request: Request, goal: Outcome) -> bool:
 def _has_constraint(request: Request, kind: ConstraintKind, goal: Outcome) -> bool:
     node = request.node or request.vm.node or ""
     is_placed = is_reached(request.cluster, goal, request.name, node)
-    return (
-        is_placed
-        and request.lifetime_s is None
-        and not any(each.expires for each in request.vm.constraints if each.kind is kind)
-    )
+    return is_placed and lasts_as_asked(request, kind, node)

@@ -41,8 +41,10 @@ def why_obsolete(cluster: Cluster, item: QueueItem) -> str | None:
     vm = cluster.vm(item.vm)
     if vm is None or vm.orphan:
         return "it is no longer in the configuration"
-    if vm.is_disabled and item.source:
+    if vm.is_disabled:
         return "somebody else has stopped it"
+    if vm.node == item.source and vm.node == item.move.node:
+        return f"it is already on {vm.node}"
     if vm.node == item.source:
         return None
     if item.source is None:

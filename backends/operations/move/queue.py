@@ -84,7 +84,7 @@ class MoveQueue:
 
     `advised`: adjusts a verdict to the doctor's findings. `run` carries out the moves, and `states`
     shows their progress. The other methods may be called at any time. Raises `Refused` if a VM is
-    given twice, and `Unknown`.
+    given twice.
     """
 
     def __init__(
@@ -139,7 +139,7 @@ class MoveQueue:
 
     def _items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
         cluster, now = self._backend.cluster, time.time()
-        items = tuple(_item(require_vm(cluster, move.vm), move, now) for move in moves)
+        items = tuple(_item(cluster.vm(move.vm), move, now) for move in moves)
         if len({item.vm for item in items}) < len(items):
             raise Refused("a VM cannot be moved to two nodes at once", fix="name it once")
         return items
@@ -531,5 +531,7 @@ def _has_room(item: QueueItem, cluster: Cluster) -> bool:
     return (free_memory_bytes(node) or 0) >= (needed_bytes(vm) or 0)
 
 
-def _item(vm: VM, move: Move, now: float) -> QueueItem:
+def _item(vm: VM | None, move: Move, now: float) -> QueueItem:
+    if vm is None:  # It was deleted while the plan was open, and is skipped in its turn.
+        return QueueItem(move, None, queued_at=now)
     return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes, queued_at=now)

@@ -17,6 +17,7 @@ from backends.model.cluster import LOST, NodeKind
 from backends.model.errors import Refused
 from backends.model.impact import Now
 from backends.model.reboot import Problem, RollingReboot
+from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
@@ -44,7 +45,7 @@ async def find_problems(backend: Backend, node: str | None = None) -> Examinatio
     from backends.audit.shutdown import judge_shutdowns
     from backends.doctor.examine import examine
 
-    report = await examine(backend)
+    report = replace(await examine(backend), awaits_jobs=True)
     losses = (await audit(backend)).reports
     problems = (
         *(problem for loss in losses if loss.collapse is None for problem in _of_loss(loss)),
@@ -148,7 +149,7 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
         found = await examine(backend)
         told = "; ".join(in_words(each) for each in found.findings if each.passes)
         if not told:
-            return found
+            return replace(found, awaits_jobs=True)
         if backend.cluster.taken_at - began > PASSED_WITHIN_S:
             raise Refused(f"this has still not cleared: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))

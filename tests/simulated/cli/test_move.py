@@ -21,6 +21,14 @@ def address_of(vm: str) -> str:
     return asyncio.run(read())
 
 
+def test_a_move_during_a_backup_says_to_wait(vmferry):
+    backend = calm()
+    backend.world.guest("web1").job = "Backup"
+    ended = vmferry("move", "web1", "bravo", "--yes", on=backend)
+    assert ended.code == 4
+    assert "wait for it to end" in ended.err and "--allow-reboot" not in ended.err
+
+
 def test_several_vms_move_live_with_one_plan(vmferry: Vmferry) -> None:
     backend, vms = calm(), ("web1", "dns1")
     boots = [backend.world.guest(vm).boots for vm in vms]

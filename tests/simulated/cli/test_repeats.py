@@ -154,6 +154,8 @@ def test_a_command_can_be_repeated_after_its_success(vmferry, line):
 def test_a_command_can_be_repeated_after_an_interruption(vmferry, line, sent):
     site = Site(vmferry, ALL[line])
     site.type(line, interrupted_after=sent)
+    if line.startswith("fence-test"):
+        site.world.advance(300)  # A node that is still booting cannot be tested.
     assert site.succeed(line)["event"] == "done"
 
 

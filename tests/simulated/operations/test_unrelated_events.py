@@ -194,6 +194,21 @@ async def test_a_named_vm_that_is_taken_away_fails_the_move_after_the_others(con
     assert place(context.backend, "web1") == "bravo"
 
 
+@pytest.mark.parametrize("event", [stop, delete])
+async def test_a_vm_that_ends_while_the_plan_is_open_does_not_hold_up_the_others(context, event):
+    proposal = await moves(context)
+    await event("build-7")(context.backend)
+    await asyncio.sleep(30)
+    assert (await failure_of(confirm_and_run(proposal))).what.startswith("build-7 was not moved")
+    assert place(context.backend, "gitlab") == "bravo"
+
+
+async def test_a_move_that_a_colleague_has_made_while_the_plan_was_open_counts(context):
+    proposal = await moves(context)
+    await confirm_and_run(await propose_move(context, ["build-7"], "bravo"))
+    assert "already on bravo" in notes(await confirm_and_run(proposal))["build-7"]
+
+
 async def failback(context):
     await confirm_and_run(await evacuation(context))
     await confirm_and_run(await propose_unstandby(context, "charlie"))
