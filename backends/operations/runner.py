@@ -10,7 +10,7 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
-from backends.operations.core.losses import URGENT_WITHIN_S, require_accepted
+from backends.operations.core.losses import URGENT_WITHIN_S, find_losses, require_accepted
 from backends.operations.core.outcome import describe_news
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run
@@ -84,7 +84,10 @@ async def safe_path(
             restarting=proposal.restarting,
         )
         if proposal.is_urgent and proposal.stopped:  # A rescue cannot turn back once it has begun.
-            await run.require_accepted_losses(proposal.actions, URGENT_WITHIN_S)
+            losses = await find_losses(
+                backend, proposal.stopped, proposal.actions, within_s=URGENT_WITHIN_S
+            )
+            require_accepted(losses.known, consent.losses)
         if proposal.stops_cluster:
             yield run
             return

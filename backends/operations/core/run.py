@@ -44,7 +44,6 @@ from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_checked, require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.losses import (
-    WITHIN_S,
     find_losses,
     is_start_at_home,
     require_accepted,
@@ -263,7 +262,7 @@ class Run(Sender, frozen=True, kw_only=True):
                     require_known_risks(self.cluster, safeguards, self.terms, held, self.stoppable)
                 if await self._clear_histories(actions, safeguards, probed):
                     continue
-                await self.require_accepted_losses(actions)
+                await self._require_accepted_losses(actions)
                 if held:  # a migration would never end then
                     await self.let_migrations_begin(partial(_is_among, held))
                 if wanted:
@@ -383,17 +382,13 @@ class Run(Sender, frozen=True, kw_only=True):
         await self.allowing(stoppable).require_live(caused)
         return actions
 
-    async def require_accepted_losses(
-        self, actions: Sequence[Action], within_s: float = WITHIN_S
-    ) -> None:
+    async def _require_accepted_losses(self, actions: Sequence[Action]) -> None:
         """Ask the nodes what guests would lose by these actions now. Raises `Refused` if that is
         more than the operator has accepted, or if one is stopped for a start that cannot work."""
         # The stop has already lost whatever such a start lacks. A refusal would only keep it down.
         judged = [each for each in actions if not is_start_at_home(self.cluster, each)]
         stopped = stopped_guests(self.cluster, actions)
-        losses = await find_losses(
-            self.backend, stopped, judged, within_s=within_s, restarting=self.restarting
-        )
+        losses = await find_losses(self.backend, stopped, judged, restarting=self.restarting)
         if losses.refusal is not None:
             raise Refused(losses.refusal)
         require_accepted(losses.known, self.losses)

@@ -22,7 +22,9 @@ from backends.journal.format import Header
 from backends.journal.intents import KINDS, Evacuee, MoveIntent
 from backends.journal.store import Closed, Journal, JournalEntry, Note
 from backends.model.cluster import Cluster
+from backends.model.consent import AcceptedLoss, MigrationTerms, Risk
 from backends.model.errors import BadConfiguration
+from backends.model.loss import Loss, LossKind
 from backends.model.reboot import RollingReboot
 from backends.model.vm_settings import BlockedOperation
 from backends.operations.fixes.rules import When
@@ -369,7 +371,7 @@ def test_names_on_disk_stay() -> None:
     assert {name for kind in KINDS.values() for name in fields(kind)} == {
         "changes",
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
-        *("confirmed", "keep", "way", "evacuees", "commands", "losses"),
+        *("confirmed", "keep", "way", "evacuees", "commands", "accepted_losses", "terms"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
         *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier", "shown"),
         *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
@@ -377,8 +379,18 @@ def test_names_on_disk_stay() -> None:
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
-        *("places", "accepted", "losses", "blocked", "trips", "fingerprint", "holds", "sent"),
+        *("places", "accepted", "accepted_losses", "blocked", "trips", "fingerprint", "holds"),
+        *("sent", "protected", "pauses_ms"),
     ]
+    assert fields(MigrationTerms) == ["policy", "permanent", "restarted", "risks"]
+    assert fields(Risk) == ["vm", "guest"]
+    assert fields(AcceptedLoss) == ["guest", "lost"]
+    assert fields(Loss) == ["kind", "device", "source"]
+    assert {*LossKind} == {
+        *("device", "disk", "image", "backing_chain", "disk_data", "local_writes", "tpm", "vlan"),
+        *("unreplicated_writes", "uefi_variables", "nvdimm", "crash_log", "saved_memory"),
+        *("save_file", "vcpus", "killed", "crash"),
+    }
     assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
         *("left_out", "protect", "targets", "policy", "starts", "voters", "without_libvirt"),
