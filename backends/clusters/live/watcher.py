@@ -17,7 +17,7 @@ from backends.clusters.live.members import ask_node_names
 from backends.clusters.live.versions import VersionQuestions
 from backends.clusters.ssh import Host, HostPool
 from backends.model.cluster import LOST, CibVersion, NodeKind
-from backends.model.errors import ClusterStopped, TimedOut, VmferryError
+from backends.model.errors import ClusterStopped, TimedOut, Unreachable, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
 
@@ -147,13 +147,23 @@ class PacemakerWatcher:
         is_due = self._changed.is_set()
         self._changed.clear()  # this read covers it
         try:
-            while not await self._accept(host, await self._read(host)):
+            while not await self._read_from(host):
                 host = await self.active_host()
         except BaseException:
             if is_due or self._is_in_doubt:
                 self._changed.set()
             raise
         self._read_if_outdated()
+
+    async def _read_from(self, host: Host) -> bool:
+        """Read a state, and return whether it is accepted. If not, the caller has to ask again."""
+        try:
+            reading = await self._read(host)
+        except (TimedOut, Unreachable):
+            if self._host in (host, None):
+                raise
+            return False  # Another node has taken over meanwhile.
+        return await self._accept(host, reading)
 
     async def catch_up(self) -> None:
         """Read at once, unless the node confirms that the CIB still has the version of the last

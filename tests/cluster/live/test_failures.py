@@ -228,3 +228,15 @@ async def test_domain_files_that_could_not_be_read_are_read_with_the_next_state(
         monkeypatch.undo()
         await backend.refresh()
         await until(lambda: known(backend.cluster), "the files are read")
+
+
+@pytest.mark.long
+async def test_read_before_a_write_goes_on_at_the_node_that_takes_over(settled_lab, connect):
+    async with connect("charlie") as backend:
+        await backend.settled()
+        settled_lab.cut_ssh("charlie")
+        try:
+            await backend.catch_up()
+            assert backend.cluster.queried_node in ("alpha", "bravo")
+        finally:
+            settled_lab.restore_ssh("charlie")
