@@ -25,7 +25,8 @@ def plan_cleanup(request: Request) -> Change | str:
     if not nodes:
         return f"no failure of {name} is recorded"
     lost = [node.name for node in cluster.nodes if node.name in nodes and node.state in LOST]
-    if lost:
+    nodes = [node for node in nodes if node not in lost]
+    if not nodes:
         return f"the failures on {all_of(lost)} stay until Pacemaker runs there again"
     if (vm := cluster.vm(name)) is not None:
         return _of_vm(cluster, ChangeKind.CLEANUP, vm, [*_former_hosts(cluster, vm, nodes), *nodes])

@@ -26,6 +26,9 @@ from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, settled
 
+Pin = tuple[str, str]
+"""A VM and its node."""
+
 
 async def plan_pins(
     backend: Backend, restart: Sequence[Command], actions: tuple[Action, ...]
@@ -54,7 +57,7 @@ def pin_restart(
     """Return the commands of a restart, which has a start for each stop, with these pins."""
     half = len(restart) // 2
     stops, starts = restart[:half], restart[half:]
-    return (*pin_stops(cluster, stops, pinned), *starts, *_unpin(pinned))
+    return (*pin_stops(cluster, stops, pinned), *starts, *_unpin(sorted(pinned)))
 
 
 def pin_stops(
@@ -91,33 +94,46 @@ async def removing_pins_on_failure(run: Run) -> AsyncIterator[None]:
         raise
 
 
-async def _remove(run: Run, pins: Sequence[tuple[str, str | None]]) -> None:
-    def list_pinned(cluster: Cluster) -> list[str]:
-        return [name for name, node in pins if _has_pin(cluster.vm(name), node)]
-
-    if not (names := list_pinned(run.cluster)):
+async def _remove(run: Run, pins: Sequence[Pin]) -> None:
+    if not (names := _list_pinned(run.cluster, pins)):
         return
     await settled(run.backend, names)
-    try:
-        # The consent was for one restart, and does not cover a second.
-        await run.allowing(()).change(lambda now: _unpin(list_pinned(now)), Stage.CLEARING)
-    except (Refused, NotPermitted, CommandFailed) as error:
+    reason = await _try_removal(run, pins)
+    if reason is None:
+        return
+    for pin in pins:  # One that has to stay does not keep the others.
+        await _try_removal(run, [pin])
+    if left := _list_pinned(run.cluster, pins):
         for entry in run.entries:
             entry.close("its constraint stays")
         raise WorkflowFailed(
-            f"the restart has left its constraint on {all_of(names)} ({error.what})",
-            fix=f"`vmferry clear {','.join(names)}` shows what would happen without it",
-        ) from error
+            f"the restart has left its constraint on {all_of(left)} ({reason})",
+            fix=f"`vmferry clear {','.join(left)}` shows what would happen without it",
+        )
 
 
-def _list_sent(run: Run) -> list[tuple[str, str | None]]:
-    """Return the VM and the node of each pin in the journal."""
+async def _try_removal(run: Run, pins: Sequence[Pin]) -> str | None:
+    """Remove these pins in one write, or return why that failed."""
+    try:
+        # The consent was for one restart, and does not cover a second.
+        await run.allowing(()).change(lambda now: _unpin(_list_pinned(now, pins)), Stage.CLEARING)
+    except (Refused, NotPermitted, CommandFailed) as error:
+        return error.what
+    return None
+
+
+def _list_pinned(cluster: Cluster, pins: Sequence[Pin]) -> list[str]:
+    return [name for name, node in pins if _has_pin(cluster.vm(name), node)]
+
+
+def _list_sent(run: Run) -> list[Pin]:
+    """Return the pins that the journal has noted."""
     intent = run.entry.intent
     kind = intent.changes[0].kind if isinstance(intent, BatchIntent) else intent.kind
     if kind != ChangeKind.RESTART:
         return []  # The constraint of `prefer` looks the same, and is meant to stay.
     sent = (each for each in run.entry.sent if each.verb is Verb.SET_CONSTRAINT)
-    return [*dict.fromkeys((each.resources[0], each.node) for each in sent)]
+    return sorted({(each.resources[0], each.node or "") for each in sent})
 
 
 def _list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
@@ -130,7 +146,7 @@ def _find_preference(vm: VM) -> Constraint | None:
     return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
 
 
-def _has_pin(vm: VM | None, node: str | None) -> bool:
+def _has_pin(vm: VM | None, node: str) -> bool:
     """Return whether the pin is still there. A colleague's move replaces it."""
     preference = _find_preference(vm) if vm else None
     return preference is not None and preference.node == node and preference.expires is None

@@ -154,6 +154,9 @@ async def _carry_out(run: Run, intent: ChangeIntent, pinned: Sequence[str] = ())
     run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)
     run.entry.close("done")
     done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
+    if intent.kind == ChangeKind.CLEANUP:
+        nodes = sorted({each.node for each in run.cluster.failures if each.resource == intent.vm})
+        done += f", except on {all_of(nodes)}" if nodes else ""
     run.say(Stage.DONE, done)
 
 

@@ -10,9 +10,10 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.op_history import record_result
 from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind, Outcome
-from backends.model.cluster import VMState
+from backends.model.cluster import NodeState, VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
+from backends.model.replace import replace
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
@@ -278,3 +279,14 @@ async def test_a_group_is_not_changed_over_the_value_of_a_member(journal: Journa
     async with calm() as backend:
         await make(backend, ChangeKind.MAINTENANCE, "mail-ip", journal)
         assert "mail-ip" in plan_change(backend.cluster, ChangeKind.MAINTENANCE, "mail-service")
+
+
+async def test_a_lost_node_does_not_prevent_the_cleanup_on_the_others() -> None:
+    async with calm() as backend:
+        for node in ("alpha", "bravo"):
+            record_result(backend.world.state, backend.world.guest("web1"), node, "monitor", 1, 4)
+        await backend.refresh()
+        cluster = backend.cluster
+    nodes = (replace(n, state=NodeState.OFFLINE) if n.name == "bravo" else n for n in cluster.nodes)
+    change = plan_change(replace(cluster, nodes=tuple(nodes)), ChangeKind.CLEANUP, "web1")
+    assert [step.node for step in change.steps if step.until == Outcome.PROBED] == ["alpha"]

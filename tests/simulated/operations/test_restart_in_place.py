@@ -18,6 +18,7 @@ from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
     cut_short,
+    failure_of,
     found,
     unfinished,
     written_as_planned,
@@ -104,3 +105,17 @@ async def test_a_move_during_the_restart_stays(crowded, journal):
     await next_start(crowded, journal)
     assert place(crowded, "web1") == "bravo"
     assert left_behind(crowded) == ["cli-prefer-web1"]
+
+
+async def test_only_the_pin_stays_whose_removal_would_restart_its_guest_again(crowded, journal):
+    booted, guest = boots(crowded), crowded.world.guest("web1")
+
+    def lure(progress):
+        if progress.stage is Stage.FOLLOWING:
+            guest.allow_migrate, guest.preferences = False, {"bravo": 500}
+
+    proposal = await propose_restart(crowded, journal, ["web1", "web2"])
+    error = await failure_of(confirm(proposal, lure))
+    assert "has left its constraint on web1 (" in str(error)
+    assert left_behind(crowded) == ["cli-prefer-web1"]
+    assert guest.boots == booted["web1"] + 1
