@@ -17,7 +17,14 @@ from typing import Any
 import msgspec
 
 from backends.journal.fingerprint import Fingerprint
-from backends.journal.intents import KINDS, Evacuee, Intent, SupervisionIntent, UnknownIntent
+from backends.journal.intents import (
+    KINDS,
+    EvacuationIntent,
+    Evacuee,
+    Intent,
+    SupervisionIntent,
+    UnknownIntent,
+)
 from backends.journal.old_commands import parse_line, parse_words
 from backends.journal.old_losses import parse_losses
 from backends.model.change import Hold
@@ -73,9 +80,10 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """The resources that a rescue puts into maintenance besides its VM."""
     sent: tuple[Meaning, ...] = ()
     """The meanings of `command` and of `edits`, whose text is only for people."""
-    protected: tuple[Evacuee, ...] = ()
+    evacuees: tuple[Evacuee, ...] = ()
+    """The VMs that join an evacuation, or that a supervision protects from now on."""
     pauses_ms: tuple[tuple[str, int], ...] = ()
-    """What a later write adds to the same fields of a `SupervisionIntent`."""
+    """What a later write adds to the same field of a `SupervisionIntent`."""
 
 
 class End(StrEnum):
@@ -146,18 +154,22 @@ def read(data: bytes) -> Contents:
     renewed = [e.fingerprint for e in read_lines if isinstance(e, Note) and e.fingerprint]
     if renewed:
         read_lines[0] = msgspec.structs.replace(read_lines[0], fingerprint=renewed[-1])
-    if isinstance(read_lines[0], SupervisionIntent):
-        notes = [each for each in read_lines if isinstance(each, Note)]
-        read_lines[0] = _add_later_migrations(read_lines[0], notes)
+    notes = [each for each in read_lines if isinstance(each, Note)]
+    read_lines[0] = _add_later_vms(read_lines[0], notes)
     entries = tuple(each for each in read_lines if isinstance(each, Intent | Note | Closed))
     trouble = "it is damaged: a line cannot be read" if len(entries) < len(read_lines) else None
     return Contents(entries, whole, trouble, version)
 
 
-def _add_later_migrations(intent: SupervisionIntent, notes: list[Note]) -> SupervisionIntent:
+def _add_later_vms(intent: Intent, notes: list[Note]) -> Intent:
+    if isinstance(intent, EvacuationIntent):
+        latecomers = [each for note in notes for each in note.evacuees]
+        return replace(intent, evacuees=(*intent.evacuees, *latecomers))
+    if not isinstance(intent, SupervisionIntent):
+        return intent
     protected, pauses_ms = {each.vm: each for each in intent.protected}, dict(intent.pauses_ms)
     for note in notes:
-        protected.update((each.vm, each) for each in note.protected)
+        protected.update((each.vm, each) for each in note.evacuees)
         pauses_ms.update(note.pauses_ms)
     return replace(intent, protected=tuple(protected.values()), pauses_ms=pauses_ms)
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import product
 
 from msgspec import Struct
 
@@ -21,6 +22,7 @@ from backends.model.change import Hold
 from backends.model.cluster import LOST, Cluster
 from backends.model.plan import Action, ActionKind, Command, drop_pending
 from backends.model.resources import ResourceKind
+from backends.model.text import some_of
 from backends.operations.core.simulation import predict_lasting_effects, predict_side_effects
 from backends.pacemaker.cib.dependencies import read_dependencies
 from backends.pacemaker.cib.locations import members_of
@@ -108,6 +110,30 @@ def is_active(cluster: Cluster, name: str) -> bool:
 async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
     """Return for each VM the primitives that are ordered after it or colocated with it."""
     return await run_in_thread(_read_dependents, await backend.configuration(), vms)
+
+
+async def warn_of_stopped_storage(
+    backend: Backend, actions: Sequence[Action], moved: Collection[str]
+) -> list[str]:
+    """Name the migrations whose source also stops a resource that the VM needs, as in a standby.
+    That stop does not wait for a blocked VM. `moved`: the VMs that leave in an earlier write."""
+    cluster = backend.cluster
+    migrations = [a for a in actions if a.kind is ActionKind.MIGRATE and a.resource not in moved]
+    stops = [a for a in actions if a.kind is ActionKind.STOP and cluster.vm(a.resource) is None]
+    if not migrations or not stops:
+        return []
+    dependents = await find_dependents(backend, [each.primitive for each in stops])
+    vms: dict[str, None] = {}
+    needed: dict[str, None] = {}
+    for migration, stop in product(migrations, stops):
+        if stop.source == migration.source and migration.resource in dependents[stop.primitive]:
+            vms[migration.resource] = needed[stop.primitive] = None
+    if not vms:
+        return []
+    return [
+        f"if a migration of {some_of([*vms])} fails, Pacemaker still stops {some_of([*needed])} "
+        "under the guest, which may kill it. A move of each VM beforehand avoids that"
+    ]
 
 
 def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:

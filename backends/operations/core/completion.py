@@ -37,6 +37,7 @@ from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
+from backends.operations.core.bystanders import warn_of_stopped_storage
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.outlook import Outlook, describe_safeguards
@@ -230,6 +231,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     failures = await asyncio.gather(
         *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
+    storage = await warn_of_stopped_storage(backend, draft.actions, moved_by(draft.commands))
     # The notes of many VMs would hide the warnings.
     shown = len(outlook.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
@@ -238,7 +240,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         draft,
         forecast=(*draft.forecast, *outlook.notes[:shown], *_describe_total(draft)),
         risks=(*draft.risks, *outlook.notes[shown:], *outlook.routine, *later),
-        warnings=(*draft.warnings, *outlook.warnings, *chain.from_iterable(failures)),
+        warnings=(*draft.warnings, *outlook.warnings, *storage, *chain.from_iterable(failures)),
     )
 
 

@@ -5,17 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from backends.analysis.constraints import removable
+from backends.analysis.moves.queue import Move
 from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.plan import Verdict
+from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
+    note,
 )
+from backends.operations.evacuation.latecomers import find_latecomers
 from backends.operations.evacuation.plan import objection
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
@@ -135,8 +138,27 @@ class Evacuation:
         if stays:
             await finish_partial(run, intent, stays)
             return
+        if queue is not None:
+            intent = await self._move_latecomers(run, intent)
         intent = await to_standby(run, intent, self._before_standby)
         await _finish(run, intent)
+
+    async def _move_latecomers(self, run: Run, intent: EvacuationIntent) -> EvacuationIntent:
+        """Move the VMs that have arrived since the plan, and return the intent with them."""
+        try:
+            while latecomers := await find_latecomers(run, intent):
+                run.entry.note(Stage.PREPARING, "VMs have arrived", evacuees=tuple(latecomers))
+                intent = replace(intent, evacuees=(*intent.evacuees, *latecomers))
+                moves = []
+                for each in latecomers:
+                    text = f"{each.vm} has come to {intent.node} since the plan, and leaves too"
+                    run.report(note(each.vm, text))
+                    moves.append(Move(each.vm, each.target or "", VerdictKind.RETURNS, keep=True))
+                await MoveQueue(run.backend, moves, within(self._run), limit=1).run(run.report)
+                await wait_for_copies(run, Stage.PREPARING)
+        except VmferryError as failure:
+            await give_up(run, intent, failure)
+        return intent
 
 
 def _is_on(cluster: Cluster, name: str, node: str) -> bool:

@@ -36,6 +36,7 @@ from backends.operations.core.steps import (
     note,
     require_vm,
 )
+from backends.operations.evacuation.latecomers import require_safe_departure
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     active_resources,
@@ -67,7 +68,9 @@ async def to_standby(
 
     while True:
         try:
-            actions = await run.allowing(intent.consented).change(list_commands, Stage.MOVING)
+            actions = await run.allowing(intent.consented).change(
+                list_commands, Stage.MOVING, check=partial(require_safe_departure, run, intent)
+            )
             break
         except Refused as error:
             if not isinstance(error, GuestBusy) or patience.has_run_out:

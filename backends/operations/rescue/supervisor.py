@@ -117,7 +117,7 @@ class Supervisor:
         pauses_ms = {each.vm: each.max_pause_ms for each in safeguards}
         if has_supervision_entry(self.run):
             text, pauses = f"supervising {some_of([*pauses_ms])}", tuple(pauses_ms.items())
-            self.run.entry.note(Stage.PREPARING, text, protected=protected, pauses_ms=pauses)
+            self.run.entry.note(Stage.PREPARING, text, evacuees=protected, pauses_ms=pauses)
             return
         intent = SupervisionIntent(protected=protected, pauses_ms=pauses_ms)
         self.run = self._entries.enter_context(self.run.begin(intent))

@@ -14,6 +14,7 @@ from backends.operations.change.rules import plan_change
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import last_evacuees
 from support.operations.acts import confirm, next_start, planned_move
 from support.operations.scene import boots, calm, left_behind, place, rebooted, running_on, typed
 from support.waiting import until
@@ -63,6 +64,18 @@ async def test_a_latecomer_survives_its_failed_copy(backend, journal, way, plann
     backend.world.fail_next_migration("web2")
     assert "the migration of web2" in str(await failure_of(confirm_and_run(proposal)))
     assert not backend.cluster.records and not unfinished(journal)
+
+
+async def test_a_latecomer_leaves_before_the_standby_stops_its_storage(backend, journal):
+    await stop_by_hand(backend, running_on(backend, "alpha") - {"web1"})
+    proposal = await propose_evacuation(Context(backend, journal), "alpha")
+    await move_by_hand(backend, "web2", "alpha")
+    evacuation = asyncio.create_task(confirm_and_run(proposal))
+    await until(lambda: backend.cluster.node("alpha").standby, "the standby")
+    assert not running_on(backend, "alpha") and not backend.cluster.migrations
+    assert "2 moved live" in (await evacuation)[-1].text
+    evacuees = last_evacuees(journal, backend.cluster, "alpha")
+    assert {each.vm for each in evacuees} == {"web1", "web2"}
 
 
 async def test_the_next_start_recovers_a_vm_of_a_later_write(backend, journal):

@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from types import SimpleNamespace
 
 import pytest
 from lxml import etree
 
 from backends.analysis.stops import stopped_guests
+from backends.journal.intents import EvacuationIntent
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import UnmanagedDomain
 from backends.model.effects import probed_by
+from backends.model.errors import Refused
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.change.plan import MOST_HOLDS, PredictedChange, predict_change
 from backends.operations.change.rules import plan_change
+from backends.operations.core.bystanders import warn_of_stopped_storage
 from backends.operations.core.losses import find_losses
 from backends.operations.core.simulation import add_later_stops, predict_side_effects
+from backends.operations.evacuation.latecomers import find_latecomers, require_safe_departure
 from backends.operations.rescue.run import plan_rescue
 from backends.operations.rescue.steps import RescueMode
 from support.options.recorded_cluster import RecordedCluster, Tools
@@ -250,3 +255,25 @@ async def test_a_cleanup_leaves_no_half_of_an_earlier_migration(tools: Tools) ->
     predicted = await predict(tools, data, ChangeKind.CLEANUP, "db")
     assert probed_by(predicted.change.commands) == [("db", "alpha"), ("db", "bravo")]
     assert predicted.actions == ()
+
+
+async def test_a_standby_warns_that_it_stops_the_storage_under_a_failed_copy(tools):
+    resources = clone("Dummy") + vm("db", LIVE) + vm("web", LIVE)
+    places = prefers("db", "alpha") + prefers("web", "alpha")
+    data = at_rest(tools, resources, after("db", "all") + together("db", "all") + places)
+    async with WithDisks(tools, data) as backend:
+        actions = await predict_side_effects(backend, [commands.standby("alpha", on=True)])
+        [warning] = await warn_of_stopped_storage(backend, actions, moved=())
+        assert "of db fails, Pacemaker still stops one" in warning
+        assert not await warn_of_stopped_storage(backend, actions, moved=["db"])
+
+
+async def test_a_pinned_latecomer_keeps_its_constraint_and_its_storage(tools):
+    pin = '<rsc_location id="cli-prefer-db" rsc="db" node="alpha" score="INFINITY"/>'
+    data = at_rest(tools, clone("Dummy") + vm("db", LIVE), after("db", "all") + pin)
+    intent = EvacuationIntent(node="alpha", way="vm by vm")
+    async with WithDisks(tools, data) as backend:
+        run = SimpleNamespace(backend=backend, cluster=backend.cluster, forecasts=())
+        assert await find_latecomers(run, intent) == []
+        with pytest.raises(Refused, match="of db fails"):
+            await require_safe_departure(run, intent)

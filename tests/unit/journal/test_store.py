@@ -380,7 +380,7 @@ def test_names_on_disk_stay() -> None:
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
         *("places", "accepted", "accepted_losses", "blocked", "trips", "fingerprint", "holds"),
-        *("sent", "protected", "pauses_ms"),
+        *("sent", "evacuees", "pauses_ms"),
     ]
     assert fields(MigrationTerms) == ["policy", "permanent", "restarted", "risks"]
     assert fields(Risk) == ["vm", "guest"]
