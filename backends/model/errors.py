@@ -19,7 +19,7 @@
     ├── Unknown             no such VM, node or command
     ├── Refused             vmferry will not do it, and says why
     │   └── MoveRefused         the reason concerns the migration of one VM
-    │       └── GuestBusy           libvirt runs a job on it, such as a backup
+    │       └── GuestBusy           a backup or a restart has to end first
     ├── WorkflowFailed      a workflow did not complete; says in which state the VM is
     └── BadConfiguration    a configuration file or an option that cannot be used
 
@@ -129,7 +129,7 @@ class MoveRefused(Refused):
 
 
 class GuestBusy(MoveRefused):
-    """A job of libvirt, such as a backup, has to end before the VM can migrate."""
+    """A restart of the guest has to end first, or a job of libvirt, such as a backup."""
 
 
 class WorkflowFailed(VmferryError):

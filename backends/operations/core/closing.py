@@ -10,6 +10,7 @@ from itertools import chain
 
 from backends.aio.limits import stretch
 from backends.analysis.blame import find_scope, widen_scope
+from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
 from backends.backend import ticking
 from backends.model.cluster import Cluster
@@ -98,6 +99,10 @@ class ClosingCheck:
     async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
         """Return the last line. The causes for which it has no room become notes above it."""
         vms = self._ledger.scope.resources
+        node = self._backend.cluster.node(self._subject)
+        if node is not None and not self._is_interim and any(each.is_past for each in setbacks):
+            state = f"{node.name} is {node_state_text(node.state)}"  # Its summary is outdated.
+            setbacks.insert(0, Setback(WorkflowFailed(state), {}))
         for text in await self._explain_failures():
             if all(text not in each.error.what for each in setbacks):
                 setbacks.append(Setback(WorkflowFailed(text), {}, is_cause=True))

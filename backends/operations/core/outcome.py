@@ -102,6 +102,7 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
             causes.append(each)
         else:
             states.append(each.error)
+    causes.sort(key=lambda each: each.is_past)  # An earlier state explains the least.
     said = {each.text for each in states}
     worded = [_word_cause(each) for each in causes if each.error.text not in said]
     joined = join_errors([*states, *worded[:1]])

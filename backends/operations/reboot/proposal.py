@@ -17,7 +17,7 @@ from backends.model.reboot import Pause, Problem
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.run import make_change
-from backends.operations.core.completion import complete
+from backends.operations.core.completion import complete, with_report
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
@@ -75,7 +75,7 @@ async def propose_reboot(
         refusal=None if plan.turns else "no node can be rebooted",
         hazard=f"reboot {nodes}" if plan.reboot.command else "",
     )
-    return await complete(draft)
+    return await _complete_turns(draft)
 
 
 def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
@@ -141,7 +141,7 @@ async def propose_rest(
         warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
     )
     # Added afterwards, because what these guests lose is checked in their turns.
-    proposal, names = await complete(draft), [row.vm for row in later]
+    proposal, names = await _complete_turns(draft), [row.vm for row in later]
     stopped = tuple(dict.fromkeys((*proposal.stopped, *names)))
     return replace(proposal, stopped=stopped, requested=(*proposal.requested, *names))
 
@@ -199,6 +199,13 @@ def lock_reboot(context: Context) -> Iterator[JournalEntry]:
         yield entry
     finally:
         entry.release()
+
+
+async def _complete_turns(draft: RebootProposal) -> RebootProposal:
+    """Complete a draft whose evacuations wait for the backups that are running now."""
+    if draft.actions:
+        draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
+    return await complete(draft)
 
 
 def _draft(

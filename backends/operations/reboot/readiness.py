@@ -14,7 +14,7 @@ from backends.doctor.advice import in_words
 from backends.model import findings as doctor
 from backends.model.audit import LossReport, Shutdown
 from backends.model.cluster import LOST, NodeKind
-from backends.model.errors import Refused
+from backends.model.errors import GuestBusy, Refused
 from backends.model.impact import Now
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
@@ -23,8 +23,10 @@ from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
+    settled,
 )
-from backends.operations.reboot.rules import why_not_now, why_reboots_harm
+from backends.operations.move.delays import find_restart
+from backends.operations.reboot.rules import is_over, why_not_now, why_reboots_harm
 
 ASK_EVERY_S = 20.0
 PASSED_WITHIN_S = 4 * 3600.0
@@ -96,7 +98,7 @@ async def require_ready(
     report(Progress("", Stage.PREPARING, f"checking whether {node} may leave service"))
     while True:
         await run.wait_for_migrations()
-        require_in_service(backend, node, reboot)
+        await wait_until_in_service(backend, node, reboot)
         found = await find_problems(backend, node)
         shutdown = found.shutdowns.get(node, Shutdown())
         if shutdown.objections:
@@ -105,7 +107,7 @@ async def require_ready(
         new += (Problem(text, text, passes=True) for text in shutdown.waits)
         if not new:
             await backend.wait_for_answer()
-            require_in_service(backend, node, reboot)  # the examination has taken a while
+            await wait_until_in_service(backend, node, reboot)  # the examination took a while
             return found.report
         told = "; ".join(each.text for each in new)
         waited_s = backend.cluster.taken_at - began
@@ -156,9 +158,20 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
         await let_pass(backend, ASK_EVERY_S)
 
 
+async def wait_until_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
+    """Let Pacemaker recover what has just failed, and then raise like `require_in_service`."""
+    cluster = backend.cluster
+    if failed := [each.resource for each in cluster.failures if not is_over(cluster, each)]:
+        await settled(backend, failed)
+    require_in_service(backend, node, reboot)
+
+
 def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
     """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
     if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
+        for failure in backend.cluster.failures:
+            if find_restart(backend.cluster, failure.resource) is not None:
+                raise GuestBusy(failure.resource, reason)  # An evacuation waits for that.
         raise Refused(reason)
     if (reason := why_reboots_harm(backend.cluster, reboot, node)) is not None:
         raise Refused(reason)

@@ -80,6 +80,7 @@ from backends.operations.reboot.readiness import (
     require_in_service,
     require_ready,
     wait_until_dispensable,
+    wait_until_in_service,
 )
 from backends.operations.reboot.rejoin import (
     list_promoted,
@@ -364,7 +365,7 @@ class _Round:
         backend = self._backend
         await wait_until_dispensable(backend, node, self._report)
         await self._run.wait_for_migrations()
-        require_in_service(backend, node, self._reboot)
+        await wait_until_in_service(backend, node, self._reboot)
         await require_empty(backend, node)
         before = await boot_id(backend, node)
         if before is None:

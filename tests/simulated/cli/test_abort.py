@@ -116,11 +116,11 @@ def test_abort_asks_with_its_steps_before_it_sends_anything(vmferry: Vmferry) ->
     assert written(backend) == []
 
 
-def test_abort_of_what_does_not_migrate_is_refused(vmferry: Vmferry) -> None:
+def test_abort_of_what_does_not_migrate_has_nothing_to_do(vmferry: Vmferry) -> None:
     backend = calm()
     ended = vmferry("abort", "web1", "--yes", on=backend)
-    assert (ended.code, written(backend)) == (4, [])
-    assert "web1 is not being migrated" in ended.err
+    assert (ended.code, written(backend)) == (0, [])
+    assert "web1 is running on alpha, and is not being migrated" in ended.err
     assert vmferry("abort", "nosuch", "--yes", on=calm()).code == 2
 
 

@@ -114,8 +114,7 @@ def test_each_command_does_what_it_shows(
     [
         (("restart", "nosuch", "--yes"), 2),
         (("maintenance", "nosuch", "--yes"), 2),
-        (("start", "web1", "--yes"), 4),
-        (("maintenance", "alpha", "--end", "--yes"), 4),
+        (("restart", "staging", "--yes"), 4),
         (("--read-only", "stop", "web1", "--yes"), 4),
         (("stop", "web1"), 4),
         (("stop", "shared-storage", "--yes"), 4),

@@ -76,6 +76,14 @@ def sent(monkeypatch):
     return commands
 
 
+def test_a_move_on_an_overlay_says_that_a_backup_may_be_running(site, monkeypatch):
+    base = "<backingStore type='network'><source protocol='rbd' name='vms/base'/></backingStore>"
+    target, describe = "<target dev='vda'", probes._domain
+    monkeypatch.setattr(probes, "_domain", lambda vm: describe(vm).replace(target, base + target))
+    site.write(site.stale)
+    assert "A backup may be running" in site.run(f"move {VM} bravo --dry-run")
+
+
 def test_fix_shows_the_difference_and_updates_all_nodes(site):
     site.write(site.stale)
     boots = site.guest.boots

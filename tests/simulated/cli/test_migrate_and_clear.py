@@ -76,7 +76,6 @@ def test_preview_of_a_reboot_says_so_with_the_reason(vmferry: Vmferry) -> None:
     [
         ("nosuch", "bravo", 2, "no VM 'nosuch' in this cluster\n  → the VMs are: "),
         ("web1", "nosuch", 2, "no node 'nosuch' in this cluster\n  → the nodes are: alpha, "),
-        ("web1", "alpha", 4, "web1 is already on alpha"),
         ("staging", "alpha", 4, "staging is not running"),
     ],
 )

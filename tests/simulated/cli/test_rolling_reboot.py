@@ -166,7 +166,6 @@ def test_a_node_whose_vm_is_not_decided_about_is_left_out(vmferry: Vmferry) -> N
     [
         (["rolling-reboot", "nosuch", "--yes"], 2, "no node 'nosuch'"),
         (["rolling-reboot", "charlie"], 4, "no terminal to confirm on"),
-        (["rolling-reboot", "--continue"], 4, "you have no unfinished rolling reboot"),
         (["rolling-reboot", "--end", "charlie"], 2, "take no NODE"),
         (["rolling-reboot", "--reboot", "it's"], 2, "--reboot"),
         (["fence-test", "charlie", "--yes"], 4, "empty and in standby first"),

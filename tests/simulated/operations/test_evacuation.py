@@ -349,7 +349,7 @@ async def test_evacuation_interrupted_before_standby_is_cleaned_up(
     before = boots(backend)
     said = await next_start(backend, journal)
     assert any(text.startswith("moving build-7 from charlie") for text in said)
-    assert any("it was cut short" in text and "gitlab, files on it" in text for text in said)
+    assert any("ended early" in text and "gitlab, files on it" in text for text in said)
     assert place(backend, "build-7") != "charlie" and place(backend, "files") == "charlie"
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
 
