@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from backends.analysis.constraints import removable
-from backends.analysis.moves.queue import Move
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.moves.queue import ItemState, Move
 from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
@@ -41,7 +42,7 @@ from backends.operations.evacuation.steps import (
     to_standby,
     wait_for_copies,
 )
-from backends.operations.move.queue import MoveQueue, within
+from backends.operations.move.queue import ABORTED, MoveQueue, within
 
 
 class Evacuation:
@@ -122,6 +123,7 @@ class Evacuation:
         if queue is not None:
             try:
                 await queue.run(run.report)
+                await self._move_restarted(queue)
             except VmferryError as failure:
                 await give_up(run, intent, failure)
         await wait_for_copies(run, Stage.PREPARING)
@@ -142,6 +144,20 @@ class Evacuation:
             intent = await self._move_latecomers(run, intent)
         intent = await to_standby(run, intent, self._before_standby)
         await _finish(run, intent)
+
+    async def _move_restarted(self, queue: MoveQueue) -> None:
+        """Move the VMs that were stopped in their turn, and run on the node again. Like latecomers,
+        they should not leave with the standby."""
+        run, node = self._run, self._plan.node
+        here = {
+            vm.id
+            for vm in on_node(run.cluster, node)
+            if not vm.is_disabled and not is_preferred_on(vm, node)
+        }
+        skipped = queue.state.having(ItemState.SKIPPED)
+        moves = [item.move for item in skipped if item.vm in here and item.text != ABORTED]
+        if moves and queue.state.stopped is None:
+            await MoveQueue(run.backend, moves, within(run), limit=1).run(run.report)
 
     async def _move_latecomers(self, run: Run, intent: EvacuationIntent) -> EvacuationIntent:
         """Move the VMs that have arrived since the plan, and return the intent with them."""

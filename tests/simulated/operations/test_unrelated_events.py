@@ -16,6 +16,7 @@ from backends.operations.change.batch import propose_changes
 from backends.operations.change.rules import plan_change
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.move.proposal import propose_move
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
@@ -209,6 +210,22 @@ async def test_a_move_that_a_colleague_has_made_while_the_plan_was_open_counts(c
     assert "already on bravo" in notes(await confirm_and_run(proposal))["build-7"]
 
 
+async def test_a_skipped_vm_that_runs_again_gets_its_move_before_the_standby(context):
+    async def start(backend):
+        typed(backend, *commands.delete_meta("build-7", "target-role").argv)
+        await asyncio.sleep(30)
+
+    backend = context.backend
+    backend.world.guest("build-7").preferences = {"charlie": 50}
+    proposal = await evacuation(context)
+    reports = []
+    at_first_write(backend, stop("build-7"))
+    once(backend, lambda: "build-7" in notes(reports), start)
+    await run_proposal(proposal, proposal.full_consent, reports.append)
+    assert any(each.text.startswith("moving build-7 to") for each in reports)
+    assert reports[-1].text.startswith("charlie is in standby and empty")
+
+
 async def failback(context):
     await confirm_and_run(await evacuation(context))
     await confirm_and_run(await propose_unstandby(context, "charlie"))
@@ -228,6 +245,17 @@ async def test_a_latecomer_is_followed_and_counted(context):
     reports = await confirm_and_run(proposal)
     assert any(each.vm == "web2" and each.migration for each in reports)
     assert "web2" in notes(reports) and "4 moved live" in reports[-1].text
+
+
+async def test_the_last_line_has_no_outdated_summary_if_the_copy_of_a_latecomer_fails(context):
+    context = Context(context.backend, context.journal)
+    context.backend.world.guest("web2").memory_bytes = 4096 * MiB
+    proposal = await propose_evacuation(context, "charlie", EvacuationWay.STANDBY)
+    await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
+    context.backend.world.fail_next_migration("web2")
+    line = (await failure_of(confirm_and_run(proposal))).what
+    assert line.startswith("charlie is online; the migration of web2")
+    assert "is on it now" not in line
 
 
 def back_up(backend, vm, for_s):
