@@ -15,6 +15,7 @@ from backends.model.impact import (
     Impact,
     Start,
 )
+from backends.model.loss import Loss, LossKind
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.adoption.places import find_home, list_unfit
@@ -25,7 +26,7 @@ from backends.operations.fixes.fitting import Fitting
 from support.operations.states import HEALTHY, STANDBY, with_node, with_vm
 
 DRAFT = Draft("wiki", "wiki", "/vm/wiki.xml", (), Wishes())
-STALE_DATA = Impact(Effect.HARMS, Start.WRONG_DATA, lost="its newest data")
+STALE_DATA = Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.DISK_DATA))
 
 
 def defined(uuid="1", title="", *, is_running=False):
@@ -98,7 +99,7 @@ def test_node_that_does_not_answer_is_not_taken_for_fit(silence):
     ("fault", "needs_consent"),
     [
         (finding(RUN_UNKNOWN), False),
-        (finding(replace(RUN_UNKNOWN, lost="its TPM")), True),
+        (finding(replace(RUN_UNKNOWN, lost=Loss(LossKind.TPM))), True),
         (finding(RUN_UNKNOWN, code=Code.RESUMPTION), True),
     ],
 )

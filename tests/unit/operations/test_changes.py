@@ -9,6 +9,7 @@ from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.vm_settings import VMSettings
 from backends.operations.change.proofs import is_reached
+from backends.operations.change.repeats import AlreadySo
 from backends.operations.change.rules import plan_change
 from backends.operations.fixes.rules import VmFix, guests_stopped
 from support.operations.states import (
@@ -139,3 +140,27 @@ def test_new_parameter_counts_as_a_restart_unless_the_vm_is_known_to_be_stopped(
     fix = VmFix("web1", (), restarts=True, checks=())
     assert not guests_stopped(DOWN, fix, ())
     assert guests_stopped(cluster, fix, ()) == ("web1",)
+
+
+@pytest.mark.parametrize(("group_of_db", "started"), [(None, "shop"), ("shop", "web1")])
+def test_start_of_a_vm_does_not_start_another_one_of_its_group(group_of_db, started):
+    cluster = with_resources(
+        HEALTHY, Resource("shop", ResourceKind.GROUP, own_target_role="Stopped")
+    )
+    cluster = with_vm(cluster, **DISABLED, own_target_role="Stopped", group="shop")
+    cluster = with_vm(cluster, "db", **DISABLED, group=group_of_db)
+    assert plan_change(cluster, ChangeKind.START, "web1").vm == started
+
+
+@pytest.mark.parametrize(
+    ("cluster", "kind", "name"),
+    [
+        (with_vm(HEALTHY, **DISABLED, found_on=("bravo",)), ChangeKind.STOP, "web1"),
+        (with_vm(HEALTHY, found_on=("alpha", "bravo")), ChangeKind.START, "web1"),
+        (with_vm(HEALTHY, managed=False), ChangeKind.MANAGE, "web1"),
+        (failed(with_vm(HEALTHY, **BLOCKED)), ChangeKind.CLEANUP, "web1"),
+        (HEALTHY, ChangeKind.CONFIRM_FENCING, "alpha"),
+    ],
+)
+def test_impossible_change_is_not_taken_for_one_that_is_done(cluster, kind, name):
+    assert not isinstance(plan_change(cluster, kind, name), AlreadySo | Change)

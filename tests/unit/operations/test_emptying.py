@@ -3,9 +3,18 @@
 import pytest
 
 from backends.analysis.moves.queue import Move
-from backends.model.cluster import Constraint, ConstraintKind, Failure, Fencing, NodeKind, NodeState
+from backends.model.cluster import (
+    Constraint,
+    ConstraintKind,
+    Failure,
+    Fencing,
+    NodeKind,
+    NodeState,
+    VMState,
+)
 from backends.model.findings import Finding, MigrationPath, Report, State, Topic
 from backends.model.impact import CANNOT_RUN, Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, VerdictKind
 from backends.model.replace import replace
 from backends.operations.evacuation.plan import adjust_evacuation, objection
@@ -28,8 +37,11 @@ from support.operations.states import (
     SILENCE,
     STANDBY,
     STOP,
+    STOPPED,
     UNCLEAN,
+    service,
     with_node,
+    with_resources,
     with_vm,
 )
 
@@ -132,7 +144,12 @@ def adjusted(cluster, action, impact, nodes, fallbacks=()):
 @pytest.mark.parametrize("way", list(EvacuationWay))
 @pytest.mark.parametrize("action", [MIGRATE, RESTART_ELSEWHERE], ids=str)
 def test_vm_that_would_lose_data_keeps_the_node_out_of_standby(action, way):
-    plan = adjusted(HEALTHY, action, Impact(Effect.HARMS, Start.WRONG_DATA, lost="data"), ["bravo"])
+    plan = adjusted(
+        HEALTHY,
+        action,
+        Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.DISK_DATA)),
+        ["bravo"],
+    )
     assert not plan.commands(way, allow_reboot=True)
 
 
@@ -183,3 +200,20 @@ def test_move_may_overfill_only_ordinary_memory_that_the_plan_has_doubted(
 def test_only_a_preference_for_the_target_is_the_constraint_of_a_move(node, kind, is_own):
     vm = replace(HEALTHY.vm("web1"), constraints=(Constraint("cli", "web1", node, kind),))
     assert has_move_constraint(vm, "bravo") is is_own
+
+
+@pytest.mark.parametrize(
+    ("cluster", "name", "may_go_on"),
+    [
+        (HEALTHY, "web1", True),
+        (with_vm(HEALTHY, **STOPPED, target_role="Stopped"), "web1", True),
+        (with_vm(HEALTHY, **STOPPED), "web1", False),
+        (with_vm(HEALTHY, state=VMState.STARTING), "web1", False),
+        (with_resources(HEALTHY, service("fs", "bravo")), "fs", True),
+        (with_resources(HEALTHY, service("fs", "alpha")), "fs", False),
+        (with_resources(HEALTHY, service("fs", "bravo", failed=True)), "fs", False),
+    ],
+)
+def test_reboot_passes_only_a_failure_that_is_over(cluster, name, may_go_on):
+    cluster = replace(cluster, failures=(Failure(name, "bravo", "monitor", 7, "", 1.0),))
+    assert (why_not_now(cluster, "alpha", "ann") is None) is may_go_on

@@ -8,10 +8,12 @@ from backends.model.record import Life
 from backends.model.replace import replace
 from backends.operations.core.steps import has_no_migration, is_busy, is_calm, list_stuck_migrations
 from backends.operations.core.waiter import expects_migration
+from backends.operations.move.delays import find_restart
 from backends.operations.rescue.location import skip_due_stops
 from backends.operations.rescue.replicas import is_disconnected_anyway
 from backends.operations.rescue.steps import is_stable
 from support.operations.states import (
+    BLOCKED,
     HEALTHY,
     OFFLINE,
     SILENCE,
@@ -132,3 +134,18 @@ def test_rescue_ends_only_with_the_vm_on_one_node_or_on_none(facts, is_at_rest):
 def test_split_after_an_arrival_is_excused_only_if_drbd_had_to_stop(state, agent, is_expected):
     cluster = with_resources(with_node(HEALTHY, "alpha", **state), service("r0", agent=agent))
     assert is_disconnected_anyway(cluster, "alpha") is is_expected
+
+
+@pytest.mark.parametrize(
+    ("facts", "waits"),
+    [
+        ({}, False),
+        ({"missing": True}, True),
+        ({"state": VMState.STOPPING}, True),
+        ({"missing": True, "maintenance": True}, False),
+        ({"missing": True, "managed": False}, False),
+        ({"missing": True, **BLOCKED}, False),
+    ],
+)
+def test_move_waits_for_a_guest_that_pacemaker_is_about_to_restart(facts, waits):
+    assert (find_restart(with_vm(HEALTHY, **facts), "web1") is not None) is waits

@@ -9,12 +9,15 @@ from backends.model.cluster import LiveMigration
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Finding, MigrationPath, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
+from backends.model.migration import MigrationPolicy
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
+from backends.operations.core.proposal import Context
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from support.operations.scene import place
+from support.operations.scene import living, place
+from support.operations.staged import StagedCluster
 from support.operations.states import (
     NO_LIBVIRT,
     OFFLINE,
@@ -139,3 +142,11 @@ async def test_target_that_the_scheduler_rejects_in_the_end_is_not_planned(backe
 
     monkeypatch.setattr(backend, "simulate", restart_on_charlie)
     assert not (await plan_evacuation(backend, "alpha", failing_to("bravo"))).moves
+
+
+@pytest.mark.parametrize("is_protected", [True, False])
+async def test_plan_shows_vms_in_one_write_only_if_they_are_protected(journal, is_protected):
+    async with living(StagedCluster(vms=4)) as backend:
+        context = Context(backend, journal, policy=MigrationPolicy(protect=is_protected))
+        proposal = await propose_evacuation(context, "alpha")
+    assert [each.alone for each in proposal.plan.vms] == [not is_protected] * 2

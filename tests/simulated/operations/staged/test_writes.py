@@ -9,22 +9,37 @@ from backends.model.change import ChangeKind
 from backends.model.cluster import HypervisorState, LibvirtStatus, VMState
 from backends.model.errors import NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Finding, Report, State, Topic
-from backends.model.impact import MIGRATION_FAILS
-from backends.model.plan import Action, ActionKind
+from backends.model.impact import MIGRATION_FAILS, Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
+from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
+from backends.operations.change.pins import plan_pins
 from backends.operations.change.plan import predict_change
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.facts import require_live
+from backends.operations.core.losses import find_losses
 from backends.operations.core.safeguards import can_protect
+from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.steps import Stage
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.start import can_run_together
+from backends.operations.power.shutdown import ShutdownOptions, propose_shutdown
 from backends.operations.unstandby import find_returns, propose_unstandby
 from support.operations.acts import make_change, move, next_start, planned_move
 from support.operations.scene import left_behind
-from support.operations.states import STANDBY, record, with_node, with_records, with_vm
+from support.operations.states import (
+    MIGRATE,
+    RESTART_ELSEWHERE,
+    STANDBY,
+    START,
+    STOP,
+    record,
+    with_node,
+    with_records,
+    with_vm,
+)
 from support.waiting import until
 from support.workflow_helpers import (
     at,
@@ -182,3 +197,86 @@ async def test_vm_does_not_fail_back_by_a_migration_that_would_fail(context):
         replace(context, report=Report((fault,))), "alpha", ["web2", "db-primary"]
     )
     assert returns.keys() == {"db-primary"}
+
+
+async def test_stop_is_checked_again_if_a_dependent_is_added_during_its_checks(
+    backend, context, monkeypatch
+):
+    proposal = await propose_change(context, plan_change(backend.cluster, ChangeKind.STOP, "web1"))
+    collect, dependent = backend.collect, backend.world.guest("web2")
+
+    async def add_dependent(node, probes):
+        if not dependent.after:
+            dependent.after = ("web1",)
+            backend.world.state.configured()
+        return await collect(node, probes)
+
+    monkeypatch.setattr(backend, "collect", add_dependent)
+    with pytest.raises(Refused, match="stop web2"):
+        await confirm_and_run(proposal)
+    assert not written(backend)
+
+
+async def test_restart_that_a_maintenance_mode_has_prevented_is_no_success(backend, journal):
+    def begin_maintenance():
+        backend.world.guest("web1").maintenance = True
+
+    backend.before_sending("Stopped", begin_maintenance)
+    with pytest.raises(WorkflowFailed, match="Pacemaker did nothing"):
+        await carry_out(
+            make_change, backend, plan_change(backend.cluster, ChangeKind.RESTART, "web1"), journal
+        )
+
+
+async def test_move_is_refused_for_a_new_dependent_that_cannot_be_held(backend, journal):
+    proposal = await planned_move(backend, "web1", "charlie", journal)
+    backend.world.guest("web2").after = ("web1",)
+    backend.show(
+        partial(with_vm, name="web2", settings=VMSettings(maintenance_in_the_way=("rule",)))
+    )
+    with pytest.raises(VmferryError, match="web2 depends on it"):
+        await confirm_and_run(proposal)
+    assert not written(backend)
+
+
+@pytest.mark.parametrize("effect", [STOP_WEB2, MIGRATE], ids=str)
+async def test_restart_does_without_a_pin_that_has_side_effects(backend, effect):
+    restart = plan_change(backend.cluster, ChangeKind.RESTART, "web1").commands
+    assert (await plan_pins(backend, restart, (STOP, START)))[0] == ("web1",)
+    backend.predict_also("cli-prefer-web1", effect)
+    assert (await plan_pins(backend, restart, (STOP, START)))[0] == ()
+
+
+async def test_move_counts_as_a_reboot_if_a_resource_that_moves_along_ends_a_guest(backend):
+    along = Action(ActionKind.MOVE, "fs", "alpha", "bravo")
+    backend.predict_also("web1", STOP_WEB2)
+    live = Verdict(("web1",), "bravo", VerdictKind.SIDE_EFFECTS, actions=(MIGRATE, along))
+    verdict = await add_later_stops(backend, live)
+    assert (verdict.kind, verdict.reboots) == (VerdictKind.REBOOT, ("web2",))
+
+
+@pytest.mark.parametrize(
+    ("action", "start", "is_lost"),
+    [
+        (MIGRATE, Start.WORKS, True),
+        (RESTART_ELSEWHERE, Start.WORKS, False),
+        (RESTART_ELSEWHERE, Start.LOSES_STATE, True),
+    ],
+)
+async def test_what_a_move_itself_destroys_needs_consent(backend, action, start, is_lost):
+    impact = Impact(Effect.HARMS, start, lost=Loss(LossKind.CRASH))
+    report = Report(
+        (Finding(Topic.DEVICES, "device", State.WRONG, "a fault", vm="web1", impact=impact),)
+    )
+    assert bool((await find_losses(backend, (), [action], report)).known) is is_lost
+
+
+async def test_shutdown_asks_for_all_its_permissions_first(backend, context, monkeypatch):
+    async def deny(_commands):
+        raise NotPermitted("this login may only read")
+
+    proposal = await propose_shutdown(context, ShutdownOptions())
+    monkeypatch.setattr(backend, "require_permission", deny)
+    with pytest.raises(NotPermitted):
+        await confirm_and_run(proposal)
+    assert not written(backend)
