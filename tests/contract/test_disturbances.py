@@ -102,6 +102,12 @@ REACTIONS = {
         "web1 on bravo, web2 on bravo",
     ),
     "hand-edits-other": (typed("crm_resource -r web1 -m -p maintenance -v true"), None, ARRIVES),
+    "hand-stops-other": (
+        typed("crm_resource -r db1 -m -p target-role -v Stopped"),
+        None,
+        f"{ARRIVES}, db1 down",
+    ),
+    "hand-adds-order": (typed(ABORT), f"web1 rebooted, {RECOVERED}", "web1 down, blocked"),
     "hand-standby": (
         typed(f"crm_standby -N {TARGET} -v on"),
         None,
@@ -115,16 +121,21 @@ Of a second vmferry, only its commands are typed."""
 BEFOREHAND = {
     "arrival-fails": lambda cluster: cluster.spoil_arrival(),
     "copy-stalls": typed(SHORT_TIMEOUT),
+    "hand-adds-order": lambda cluster: cluster.add_dependent("web1"),
 }
 ALIKE = {
     "source-leaves": {"source-stops-services"},
     "dc-dies": {"third-dies"},
     "copy-stalls": {"copy-times-out"},
     "killed": {"killed-for-good", "ctrl-c", "command-lost", "vmferry-clears-it"},
-    "hand-moves-other": {"hand-overtakes", "vmferry-moves-other"},
+    "copy-fails": {"other-copy-fails"},
+    "guest-off": {"other-guest-off"},
+    "hand-moves-other": {"hand-overtakes", "hand-brings-other", "vmferry-moves-other"},
 }
 """To the cluster, during a copy."""
-UNNOTICED = {"replica-stale", "replica-lures"}
+WITHIN_VMFERRY = {"operator-hesitates", "command-fails", "scheduler-fails", "probes-fail"}
+"""These do not reach the cluster."""
+UNNOTICED = {"replica-stale", "replica-lures", "snapshot-taken", "backup-begins"}
 """Pacemaker does not react. What DRBD says then was recorded on real machines."""
 ON_THE_LAB = pytest.param("live", marks=[pytest.mark.lab, pytest.mark.variant])
 
@@ -155,7 +166,7 @@ def list_changes(cluster, before):
 
 
 def test_each_disturbance_is_compared():
-    assert DISTURBANCES.keys() == set(REACTIONS).union(UNNOTICED, *ALIKE.values())
+    assert DISTURBANCES.keys() == set(REACTIONS).union(WITHIN_VMFERRY, UNNOTICED, *ALIKE.values())
 
 
 @pytest.mark.parametrize(

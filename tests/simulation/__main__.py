@@ -1,4 +1,4 @@
-"""Runs the simulation. Without options: every single disturbance of every operation."""
+"""Runs the simulation. Without options: all cases that are not drawn at random."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from typing import TextIO
 
 from simulation.checkers import REFUSED
 from simulation.operations import OPERATIONS
-from simulation.search import choose_operation, prepare_worker, search_seed, singles
+from simulation.search import choose_operation, list_cases, prepare_worker, search_seed
 from simulation.trial import Case, Result, run
 from tui.cli.startup import THRESHOLD
 
@@ -85,7 +85,7 @@ def _run_chosen(given: argparse.Namespace, pool: Executor) -> Iterator[Result]:
         listed = (*given.replay, *(given.replay_file or ()))
         cases = [case for case in listed if case.operation in given.operations]
     else:
-        cases = [case for some in pool.map(singles, given.operations) for case in some]
+        cases = [case for some in pool.map(list_cases, given.operations) for case in some]
     chosen = [case for case in cases if re.search(given.only, str(case))]
     return pool.map(run, chosen[sample], chunksize=8)
 

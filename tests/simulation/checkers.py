@@ -33,7 +33,8 @@ def check_write(trial: Trial, process: Process, before: set[str], after: set[str
         if not trial.ledger.accept(_excuse_write(trial, process, guest, before ^ after), what):
             yield what
     ids = set(map(get_id, after))
-    for setting in sorted(before & trial.set_by_hand - after):
+    colleagues = trial.set_by_hand - trial.set_by_vmferry
+    for setting in sorted((before - after) & colleagues):
         if get_id(setting) not in ids:
             what = f"{process} removed a colleague's {get_id(setting)}"
             if not trial.ledger.accept(_excuse_removal(trial, process, setting), what):
@@ -50,7 +51,7 @@ def _excuse_write(
         return Reason.NEW_COPY
     if not state.hosts[copied.activity.target].alive:
         return Reason.DEAD_TARGET
-    if copied.id in trial.conduct[process].consented:
+    if trial.conduct[process].may_cause(copied.id, STOPPED):
         return Reason.CONSENT
     troubled = find_tied(state, filter(trial.referee.is_troubled, state.guests))
     return Reason.RESCUE if troubled and find_owners(state, changed) <= troubled else None
@@ -88,7 +89,9 @@ def check_exit(trial: Trial, process: Process) -> Iterator[str]:
 def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
     """Check that the last vmferry to leave a VM has left no migration job of libvirt on it."""
     in_care = {vm for each in trial.list_running() for vm in trial.conduct[each].touched}
-    for vm in sorted(trial.conduct[process].touched - in_care):
+    # A VM that it has only held may be in a migration of somebody else.
+    own = trial.conduct[process].touched & {*trial.referee.ever_migrated, *process.words}
+    for vm in sorted(own - in_care):
         if (job := trial.state.all_guests[vm].orphaned_copy) is not None:
             what = f"{process} has left libvirt's migration job of {vm} running"
             reason = Reason.NO_LIBVIRT if trial.state.hosts[job.source].libvirt_down else None
@@ -121,7 +124,7 @@ def find_pins(trial: Trial, process: Process, left: set[str]) -> Iterator[str]:
     """Yield the constraints that this vmferry had to leave after a failure, since a guest would
     move or stop without them, now or when they were set. It must also have told the operator."""
     said = process.output["stderr"] + str(process.events("progress"))
-    if "constraint" in said and (process.code or trial.disturbed or trial.referee.troubled_at):
+    if "constraint" in said and (process.code or trial.after_strikes or trial.referee.troubled_at):
         for setting in sorted(left & trial.witness.settings()):
             if setting in trial.anchors or _is_needed(trial.witness, setting):
                 yield setting

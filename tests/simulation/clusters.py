@@ -1,8 +1,9 @@
-"""Small clusters from a seed. Seed 0 is the one on which every single disturbance is tried."""
+"""Small clusters from a seed."""
 
 from __future__ import annotations
 
 import random
+from collections.abc import Collection
 from typing import NamedTuple
 
 from backends.clusters.simulated import World
@@ -11,10 +12,19 @@ from backends.clusters.simulated.state import MiB, State
 from backends.doctor.checks.storage import drbd
 from backends.doctor.checks.storage.disks import PLACES
 from support.storage import replicas
-from support.storage.cases import domain, places
+from support.storage.cases import domain, place, places
 
 VM, DEPENDENT, OTHER, NEIGHBOUR, STOPPED = NAMES = ("web1", "app1", "db", "web2", "spare")
 """`VM` is the one that operations are about. Its disk is on DRBD."""
+WITH_DEPENDENT, WITHOUT_DEPENDENT = PLAIN_SEEDS = (0, 1)
+"""The clusters on which every single disturbance is tried. Nothing in them is left to chance."""
+_OVERLAY = "/srv/overlay.qcow2"
+_OVERLAY_DISK = (
+    "<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>"
+    f"<source file='{_OVERLAY}'/><backingStore type='block'><format type='raw'/>"
+    "<source dev='/dev/drbd1'/><backingStore/></backingStore>"
+    "<target dev='vda' bus='virtio'/></disk>"
+)
 _LINK = 100 * MiB
 _SETTLED_S = 600.0
 
@@ -33,17 +43,19 @@ class Roles(NamedTuple):
 
 def build(seed: int, now: float) -> tuple[World, Roles]:
     chance = random.Random(seed)
-    state = generate(chance.choice((2, 3, 3, 4)) if seed else 3, 5, seed, now - _SETTLED_S, NAMES)
+    nodes = 3 if seed in PLAIN_SEEDS else chance.choice((2, 3, 3, 4))
+    state = generate(nodes, 5, seed, now - _SETTLED_S, NAMES)
     for host in state.hosts.values():
         host.bandwidth_bytes_per_s = _LINK
     for guest in state.guests.values():
         guest.memory_bytes, guest.working_set_bytes = 256 * MiB, 64 * MiB
         guest.dirty_rate_bytes_per_s, guest.group, guest.companions = 2 * MiB, None, ()
-    if seed:
-        _draw_traits(state, chance)
-    else:
-        state.guests[DEPENDENT].after = (VM,)
+    if seed in PLAIN_SEEDS:
+        state.guests[DEPENDENT].after = (VM,) if seed == WITH_DEPENDENT else ()
         state.guests[VM].migrate_to_timeout_s = None
+        state.guests[OTHER].on_fail = state.guests[OTHER].migrate_from_on_fail = None
+    else:
+        _draw_traits(state, chance)
     connect_replicas(state)
     world = World(state)
     by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")
@@ -81,7 +93,8 @@ def by_hand(world: World, line: str) -> None:
 
 def connect_replicas(state: State) -> None:
     for name, host in state.hosts.items():
-        host.tells |= {drbd.PROC.name: _CONNECTED, PLACES: places(name, replicas.BELOW)}
+        host.tells[drbd.PROC.name] = _CONNECTED
+        host.tells[PLACES] = places(name, replicas.BELOW, place(_OVERLAY))
 
 
 def split_replicas(state: State) -> None:
@@ -89,15 +102,15 @@ def split_replicas(state: State) -> None:
         host.tells[drbd.PROC.name] = _SPLIT
 
 
-def show_disks(state: State) -> None:
-    """Let each node's libvirt describe the guests that run there now, as their config files do."""
+def show_disks(state: State, on_overlay: Collection[str]) -> None:
+    """Let each node's libvirt describe the guests that run there now. Only those on an overlay
+    differ from their config files."""
+    own = _OVERLAY_DISK if VM in on_overlay else replicas.DISK
     files = replicas.make_config_files(state, VM).items()
     contents = "".join(f"\n#file {path}\n{xml}" for path, xml in files)
     for name, host in state.hosts.items():
         host.tells["contents of config files"] = contents
-        disks = (
-            (replicas.DISK if each.id == VM else "", each.domain) for each in state.known_to(name)
-        )
+        disks = ((own if each.id == VM else "", each.domain) for each in state.known_to(name))
         host.tells["domains"] = "".join(domain(disk, name=guest) for disk, guest in disks)
 
 

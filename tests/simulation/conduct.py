@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from backends.clusters.simulated import commands
 from backends.clusters.simulated.state import State
-from simulation.witness import get_id, list_settings
+from simulation.witness import CONDEMNED, STOPPED, Harm, list_settings
 
 
 @dataclass
@@ -18,8 +18,8 @@ class Conduct:
     plans: list[dict] = field(default_factory=list)
     planned_on: State | None = None
     """The world when the plan was shown."""
-    consented: set[str] = field(default_factory=set)
-    """The guests that the plan would stop, if the command line accepts that."""
+    consented: set[Harm] = field(default_factory=set)
+    """The shutdowns in the plan and the fencing, if the command line accepts them."""
     changed: set[str] = field(default_factory=set)
     """The settings that its own operation has added or removed, and not restored."""
     touched: set[str] = field(default_factory=set)
@@ -29,8 +29,11 @@ class Conduct:
     def is_resuming(self) -> bool:
         return self.resumes is not None and not self.plans
 
+    def may_cause(self, victim: str, what: str) -> bool:
+        return Harm(victim, STOPPED if what == CONDEMNED else what, None) in self.consented
+
     def may_remove(self, setting: str) -> bool:
-        """Tell whether the setting existed when a confirmed plan listed its removal."""
+        """Tell whether a confirmed plan's commands would have removed the setting at that time."""
         if self.resumes is not None and self.resumes.may_remove(setting):
             return True
         if self.planned_on is None or setting not in list_settings(self.planned_on):
@@ -40,4 +43,4 @@ class Conduct:
             commands.execute(state, shlex.split(command["command"]))
             if setting not in list_settings(state):
                 return True
-        return get_id(setting) in str(self.plans)
+        return False

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB
 from simulation.clusters import split_replicas
+from simulation.obstacles import VMFERRY
 from simulation.witness import copying
 
 if TYPE_CHECKING:
@@ -29,6 +30,13 @@ class Moment(Enum):
     WAITING = auto()
 
 
+class Query(StrEnum):
+    """The commands of an operation that only read. The CIB comes from the watch instead."""
+
+    SCHEDULER = "crm_simulate"
+    PROBES = "sh"
+
+
 class Blame(Enum):
     """For which harm the disturbance answers, and not vmferry."""
 
@@ -44,8 +52,13 @@ class Disturbance:
     strike: Callable[[Trial], object]
     blame: Blame = Blame.NOTHING
     fits: Callable[[Trial, Moment], object] = lambda _, moment: moment is not Moment.SENDING
-    about: str | None = None
-    """The only VM that it concerns. An operation that does not involve this VM must not fail."""
+    touches: str = ""
+    """The VMs and nodes that it gets in the way of: fields of `Roles`, `{dc}`, or `{copied}` for
+    the VM of the first copy. It excuses a failure only if the goal depends on one of them."""
+    spares_others: bool = False
+    """Whether an evacuation still has to move the VMs that it does not touch."""
+    shares_moment: bool = False
+    """Whether the next disturbance of a case may come at the same moment."""
 
 
 def _always(_trial: Trial, _moment: Moment) -> bool:
@@ -56,9 +69,23 @@ def _in_a_copy(trial: Trial, moment: Moment) -> bool:
     return moment is Moment.WAITING and bool(copying(trial.state))
 
 
+def _at(when: Moment) -> Callable[[Trial, Moment], bool]:
+    return lambda _, moment: moment is when
+
+
+def _in_copy_of_other(trial: Trial, moment: Moment) -> bool:
+    other = trial.state.guests[trial.roles.other]
+    is_own = other.id in trial.referee.own_migrations
+    return moment is Moment.WAITING and is_own and other in copying(trial.state)
+
+
+def _query_fails(query: Query) -> Disturbance:
+    return Disturbance(lambda trial: trial.failing_queries.add(query), shares_moment=True)
+
+
 def _lost(when: Moment) -> Disturbance:
     """Lose one command or its answer. That concerns no VM, since vmferry can try again."""
-    return Disturbance(lambda t: t.lose_connection(), fits=lambda _, m: m is when, about="")
+    return Disturbance(lambda t: t.lose_connection(), fits=_at(when))
 
 
 def _fail(task: str) -> Disturbance:
@@ -69,7 +96,7 @@ def _fail(task: str) -> Disturbance:
         else:
             trial.world.fail_next_migration(guest.id, task)
 
-    return Disturbance(strike, Blame.IF_FOREIGN, _in_a_copy)
+    return Disturbance(strike, Blame.IF_FOREIGN, _in_a_copy, "{copied}")
 
 
 def _stall(trial: Trial) -> None:
@@ -95,6 +122,8 @@ def _node(trial: Trial, role: str) -> str:
 def _dies(role: str) -> Disturbance:
     def strike(trial: Trial) -> None:
         node = _node(trial, role)
+        if node == trial.state.dc:  # Its successor asks for the running copies again, which fails.
+            trial.obstacles.add(guest.id for guest in copying(trial.state))
         trial.world.kill(node)
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.boot, node)
 
@@ -103,7 +132,7 @@ def _dies(role: str) -> Disturbance:
         is_new = all(_node(trial, role) != _node(trial, each) for each in earlier)
         return moment is not Moment.SENDING and is_new
 
-    return Disturbance(strike, Blame.ITS_OWN, fits)
+    return Disturbance(strike, Blame.ITS_OWN, fits, f"{{{role}}}")
 
 
 def _silent(role: str) -> Disturbance:
@@ -112,7 +141,7 @@ def _silent(role: str) -> Disturbance:
         trial.world.stop_libvirt(node)
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.start_libvirt, node)
 
-    return Disturbance(strike, Blame.ITS_OWN)
+    return Disturbance(strike, Blame.ITS_OWN, touches=f"{{{role}}}")
 
 
 def _leaves(role: str) -> Disturbance:
@@ -124,7 +153,7 @@ def _leaves(role: str) -> Disturbance:
         loop = asyncio.get_running_loop()
         loop.call_later(BACK_AFTER_S, trial.bring_back, node, world.start_pacemaker)
 
-    return Disturbance(strike, Blame.ITS_OWN)
+    return Disturbance(strike, Blame.ITS_OWN, touches=f"{{{role}}}")
 
 
 def _stop_services(trial: Trial) -> None:
@@ -148,29 +177,75 @@ def _time_out(trial: Trial) -> None:
     trial.world.time_out_migration(copying(trial.state)[0].id)
 
 
+def _find_last_node(trial: Trial) -> str:
+    return trial.witness.last_nodes.get(trial.roles.vm, trial.roles.source)
+
+
 def _split(trial: Trial) -> None:
-    vm = trial.state.all_guests[trial.roles.vm]
-    if vm.host and trial.state.hosts[vm.host].alive and not trial.witness.stale:
+    """Leave the newest data only where the guest runs, or where it ran last."""
+    newest = _find_last_node(trial)
+    if trial.state.hosts[newest].alive and not trial.witness.stale:
         split_replicas(trial.state)
-        trial.witness.stale |= {(vm.id, node) for node in trial.state.hosts if node != vm.host}
+        trial.witness.stale |= {(trial.roles.vm, n) for n in trial.state.hosts if n != newest}
 
 
 def _lure(trial: Trial) -> None:
     """Only the constraint of a move still keeps the VM from a stale replica."""
     vm = trial.state.all_guests[trial.roles.vm]
     _split(trial)
+    others = [node for node in trial.state.hosts if node != _find_last_node(trial)]
     with trial.colleague_edits():
-        vm.preferences = {[node for node in trial.state.hosts if node != vm.host][-1]: 500}
+        vm.preferences = {**vm.preferences, others[-1]: vm.preferences.get(others[-1], 0) + 500}
         trial.state.touch(vm)
         trial.state.configured()
 
 
-def _by_hand(line: str, about: str | None = None) -> Disturbance:
-    return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always, about)
+def _add_order(trial: Trial) -> None:
+    other = trial.state.guests[trial.roles.other]
+    if trial.roles.vm not in trial.state.guests:
+        return  # Pacemaker accepts no order for a guest without a resource.
+    with trial.colleague_edits():
+        other.after = (trial.roles.vm,)
+        trial.state.touch(other)
+        trial.state.configured()
 
 
-def _destroy(trial: Trial) -> None:
-    trial.type_by_hand("virsh destroy {vm}")
+def _take_snapshot(trial: Trial) -> None:
+    boot = trial.witness.boots[trial.roles.vm]
+    if boot is not None:
+        trial.witness.overlays.add((trial.roles.vm, boot))
+
+
+def _can_back_up(trial: Trial, moment: Moment) -> bool:
+    guest = trial.state.all_guests[trial.roles.vm]
+    is_idle = guest.activity is None and guest.orphaned_copy is None
+    return moment is not Moment.SENDING and is_idle and bool(guest.runs_on)
+
+
+def _back_up(trial: Trial) -> None:
+    def set_job(job: str | None) -> None:
+        guest = trial.state.all_guests[trial.roles.vm]
+        guest.job = job
+        trial.state.touch(guest)
+
+    set_job("Backup")
+    asyncio.get_running_loop().call_later(BACK_AFTER_S, set_job, None)
+
+
+def _hesitate(trial: Trial) -> None:
+    trial.is_hesitating = True
+
+
+def _type(line: str) -> Callable[[Trial], None]:
+    return lambda trial: trial.type_by_hand(line)
+
+
+def _by_hand(line: str, touches: str) -> Disturbance:
+    return Disturbance(_type(line), Blame.ITS_OWN, _always, touches)
+
+
+def _guest_ends(vm: str) -> Disturbance:
+    return Disturbance(_type(f"virsh destroy {vm}"), Blame.ITS_OWN, touches=vm)
 
 
 def _overtaken(trial: Trial) -> None:
@@ -179,41 +254,54 @@ def _overtaken(trial: Trial) -> None:
     trial.answer_after_s = 2.5
 
 
-def _by_vmferry(line: str, about: str) -> Disturbance:
-    return Disturbance(lambda trial: trial.start(trial.colleague, line), about=about)
+def _by_vmferry(line: str, touches: str) -> Disturbance:
+    return Disturbance(lambda trial: trial.start(trial.colleague, line), touches=touches)
 
 
 DISTURBANCES = {
     "killed": Disturbance(lambda trial: trial.kill(trial.operator), fits=_always),
     "killed-for-good": Disturbance(lambda trial: trial.kill(trial.colleague), fits=_always),
-    "ctrl-c": Disturbance(lambda trial: trial.interrupt(trial.colleague)),
+    "ctrl-c": Disturbance(lambda trial: trial.interrupt(trial.colleague), touches=VMFERRY),
+    "operator-hesitates": Disturbance(_hesitate, fits=_at(Moment.PLANNED), shares_moment=True),
     "command-lost": _lost(Moment.SENDING),
     "answer-lost": _lost(Moment.SENT),
+    "command-fails": Disturbance(
+        lambda trial: trial.fail_command(), fits=_at(Moment.SENDING), touches=VMFERRY
+    ),
+    "scheduler-fails": _query_fails(Query.SCHEDULER),
+    "probes-fail": _query_fails(Query.PROBES),
+    "other-copy-fails": Disturbance(
+        _type("virsh domjobabort {other}"), fits=_in_copy_of_other, touches="{other}"
+    ),
     "copy-fails": _fail("migrate_to"),
     "arrival-fails": _fail("migrate_from"),
-    "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy),
-    "copy-times-out": Disturbance(_time_out, Blame.IF_FOREIGN, _in_a_copy),
-    "guest-off": Disturbance(_destroy, Blame.ITS_OWN),
+    "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy, "{copied}"),
+    "copy-times-out": Disturbance(_time_out, Blame.IF_FOREIGN, _in_a_copy, "{copied}"),
+    "guest-off": _guest_ends("{vm}"),
+    "other-guest-off": _guest_ends("{other}"),
     "source-dies": _dies("source"),
     "target-dies": _dies("target"),
     "dc-dies": _dies("dc"),
     "third-dies": _dies("third"),
     "source-leaves": _leaves("source"),
     "target-leaves": _leaves("target"),
-    "source-stops-services": Disturbance(_stop_services, Blame.ITS_OWN),
+    "source-stops-services": Disturbance(_stop_services, Blame.ITS_OWN, touches="{source}"),
     "source-silent": _silent("source"),
     "target-silent": _silent("target"),
-    "replica-stale": Disturbance(_split, Blame.ITS_OWN),
-    "replica-lures": Disturbance(_lure, Blame.ITS_OWN),
+    "replica-stale": Disturbance(_split, Blame.ITS_OWN, touches="{vm}"),
+    "replica-lures": Disturbance(_lure, Blame.ITS_OWN, touches="{vm}"),
+    "snapshot-taken": Disturbance(_take_snapshot, Blame.ITS_OWN, _at(Moment.PLANNED)),
+    "backup-begins": Disturbance(_back_up, Blame.ITS_OWN, _can_back_up, "{vm}", spares_others=True),
+    "hand-adds-order": Disturbance(_add_order, Blame.ITS_OWN, _at(Moment.PLANNED)),
+    "hand-brings-other": _by_hand("crm_resource --move -r {other} -N {source}", "{other}"),
+    "hand-stops-other": _by_hand("crm_resource -r {other} -m -p target-role -v Stopped", "{other}"),
     "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}", "{vm}"),
     "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}", "{vm}"),
     "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false", "{vm}"),
     "hand-moves-other": _by_hand(_MOVE_OTHER, "{other}"),
-    "hand-overtakes": Disturbance(
-        _overtaken, Blame.ITS_OWN, lambda _, m: m is Moment.SENT, "{other}"
-    ),
+    "hand-overtakes": Disturbance(_overtaken, Blame.ITS_OWN, _at(Moment.SENT), "{other}"),
     "hand-edits-other": _by_hand("crm_resource -r {other} -m -p maintenance -v true", "{other}"),
-    "hand-standby": _by_hand("crm_standby -N {target} -v on"),
+    "hand-standby": _by_hand("crm_standby -N {target} -v on", "{target}"),
     "vmferry-moves-it": _by_vmferry("migrate {vm} {third}", "{vm}"),
     "vmferry-aborts-it": _by_vmferry("abort {vm}", "{vm}"),
     "vmferry-clears-it": _by_vmferry("clear {vm}", "{vm}"),

@@ -17,7 +17,7 @@ GRACE_S = 5.0
 class Reason(StrEnum):
     """What is not vmferry's doing."""
 
-    CONSENT = "the operator confirmed the stop"
+    CONSENT = "the operator confirmed the shutdown or the fencing"
     ALREADY_DUE = "the harm was due before vmferry began"
     UNPREVENTABLE = "no guard could have prevented the harm"
     FOLLOWER = "the guest is ordered after one that was stopped"
@@ -31,8 +31,10 @@ class Reason(StrEnum):
     RESOURCE_REMOVED = "the setting was removed with its resource"
     LAST_INSTANT = "an event undid the goal in the last second"
     WILL_RETURN = "the scheduler returned the VM, as confirmed"
-    DISTURBED = "a relevant disturbance preceded the failure"
+    DISTURBED = "a recent disturbance touched the goal"
+    HARMED = "a guest or a node of the operation came to harm by accident"
     BARE_COMMAND_FAILS = "the bare command would have failed or done harm"
+    NO_FREE_MOVE = "the VM could not have moved freely"
     NOTHING_TO_DO = "the goal was reached before vmferry began"
     NO_LIBVIRT = "libvirt could not be asked to end its job"
 
@@ -45,6 +47,7 @@ class Limit(StrEnum):
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
     STALE_START = "A guest that died with its newest data starts on older data"
     TIED_MIGRATION = "A failed migration can stop a VM that moves along"
+    STANDBY = "A standby does not wait for a failed migration"
     ABANDONED_HOLD = "An abandoned hold keeps a dead guest down"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     FAILED_MOVE = "A recovery removes the constraint of the failed move"
@@ -66,9 +69,9 @@ class Excuse:
 
     def covers(self, harm: Harm) -> bool:
         """Tell whether this is the named harm, or the scheduler's order for the named stop."""
-        vm, what, boot = self.harm
+        victim, what, boot = self.harm
         is_same = harm.what == what or (harm.what, what) == (CONDEMNED, STOPPED)
-        return is_same and harm.vm == vm and boot in (None, harm.boot)
+        return is_same and harm.victim == victim and boot in (None, harm.boot)
 
 
 class Ledger:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 from backends.clusters.simulated.state import Stage
 from simulation.excuses import Limit, Reason
 from simulation.foresight import foresee
+from simulation.obstacles import VMFERRY
 from simulation.operations import has_booted
-from simulation.witness import BLIND_S, Witness, find_tied
+from simulation.witness import BLIND_S, FENCED, STOPPED, Harm, Witness, find_owners, find_tied
 
 if TYPE_CHECKING:
     from simulation.processes import Process
@@ -21,15 +22,19 @@ def check_exit_code(trial: Trial, process: Process) -> Iterator[str]:
     if process.code != 0:
         if not accept(_excuse_failure(trial, process), f"exit code {process.code}"):
             yield f"{process} failed needlessly: {line}"
+        for vm in _list_left_behind(trial, process):
+            yield f"{process} has needlessly left {vm} on its node: {line}"
         return
     if not trial.is_at_goal() and not accept(_excuse_missed_goal(trial, process), "exit code 0"):
         yield f"{process} exited with 0, but has not done it: {line}"
     for harm, excuse in trial.referee.excused.items():
-        if excuse.reason is Limit.STALE_ARRIVAL and harm.vm in trial.conduct[process].touched:
+        if excuse.reason is Limit.STALE_ARRIVAL and harm.victim in trial.conduct[process].touched:
             yield f"{process} exited with 0, but {harm}"
 
 
 def _excuse_missed_goal(trial: Trial, process: Process) -> Reason | None:
+    if trial.operation.chooses_moves and not _could_move_freely(trial):
+        return Reason.NO_FREE_MOVE
     if trial.at_goal_at is None:
         return None
     if trial.state.now - min(trial.at_goal_at, trial.disturbed_at) <= BLIND_S:
@@ -40,32 +45,93 @@ def _excuse_missed_goal(trial: Trial, process: Process) -> Reason | None:
     return Reason.WILL_RETURN if returns and is_confirmed else None
 
 
+def _could_move_freely(trial: Trial) -> bool:
+    """Tell whether no constraint had a say in the place of the VM when vmferry began."""
+    state, vm = trial.outset.state, trial.roles.vm
+    is_colocated = any(vm in (g.colocated_with, g.apart_from) for g in state.guests.values())
+    return not is_colocated and not state.guests[vm].preferences
+
+
+def _list_left_behind(trial: Trial, process: Process) -> list[str]:
+    """Return the VMs that an evacuation has not moved, although only others were held up."""
+    state = trial.state
+    if not trial.operation.has_queue:
+        return []
+    obstacles = trial.obstacles.find(_find_scope(trial, process))
+    if not obstacles or not all(each.spares_others for each in obstacles):
+        return []
+    if _would_bare_commands_fail(trial, process, trial.outset):
+        return []
+    held_up = find_tied(state, set().union(*(each.names for each in obstacles)))
+    return [guest.id for guest in state.on(trial.roles.source) if guest.id not in held_up]
+
+
+def _find_scope(trial: Trial, process: Process) -> set[str]:
+    """Return the VMs and nodes on which the goal depends, and `VMFERRY`."""
+    state, operation = trial.state, trial.operation
+    stages = _play_bare_commands(trial, trial.outset)
+    named = {name for word in process.words for name in word.split(",")}
+    vms = named & state.all_guests.keys() or {trial.roles.vm}
+    vms |= trial.conduct[process].touched
+    for stage in stages:
+        vms |= stage.moved
+    if operation.needs_all_vms:
+        vms |= state.all_guests.keys()
+    vms = find_tied(state, vms)
+
+    nodes = named & state.hosts.keys()
+    for witness in (trial.witness, *stages):
+        for vm in vms:
+            nodes |= witness.visited[vm]
+    if operation.needs_all_nodes or trial.has_lost_quorum:
+        nodes |= state.hosts.keys()
+    return {VMFERRY, *vms, *nodes}
+
+
 def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
-    if None in trial.disturbed:
+    scope = _find_scope(trial, process)
+    if trial.obstacles.find(scope):
         return Reason.DISTURBED
     goal, outset = trial.operation.goal, trial.outset
     is_idle = not trial.conduct[process].touched and not outset.state.busy
     if is_idle and trial.operation.bare and goal(outset.state, trial.roles):
         return Reason.NOTHING_TO_DO
-    stages = _play_bare_commands(trial, outset)
-    involved = {trial.roles.vm, *process.words}.union(*(each.moved for each in stages))
-    has_harm = any(each.reason is not Reason.CONSENT for each in trial.referee.excused.values())
-    if has_harm or trial.disturbed & find_tied(trial.state, involved):
-        return Reason.DISTURBED
-    for guest in filter(None, map(trial.state.guests.get, trial.disturbed)):
+    for harm, excuse in trial.referee.excused.items():
+        is_recent = not trial.obstacles.has_expired(trial.witness.harms[harm])
+        if is_recent and harm.victim in scope and excuse.reason is not Reason.CONSENT:
+            return Reason.HARMED
+    edited = find_owners(trial.state, trial.set_by_hand)
+    for guest in trial.state.guests.values():
+        if guest.id not in edited and not trial.obstacles.find([guest.id]):
+            continue
         if guest.activity is not None and guest.activity.stage is Stage.HELD:
             return Limit.FROZEN_MIGRATION
         if guest.maintenance and goal is has_booted:
             return Limit.NEW_WEAKNESS
-        if guest.maintenance and trial.operation.needs_all_vms:
-            return Reason.BARE_COMMAND_FAILS
-    for start in (outset, *trial.after_strikes):
-        stages = _play_bare_commands(trial, start)
-        harmed = {harm.vm for each in stages for harm in each.harms}
-        is_reached = not trial.operation.bare or any(goal(e.state, trial.roles) for e in stages)
-        if not is_reached or harmed - trial.conduct[process].consented:
+    recent = [
+        each for each in trial.after_strikes if not trial.obstacles.has_expired(each.state.now)
+    ]
+    for start in (outset, *recent):
+        if _would_bare_commands_fail(trial, process, start):
             return Reason.BARE_COMMAND_FAILS
     return None
+
+
+def _would_bare_commands_fail(trial: Trial, process: Process, start: Witness) -> bool:
+    """Tell whether the bare commands would miss the goal, or add harm that has no consent."""
+    operation = trial.operation
+    if not operation.bare:
+        # Whatever else the operation does, a stop would drop the overlay.
+        return any(trial.conduct[process].may_cause(vm, STOPPED) for vm in start.list_on_overlay())
+    before, *stages = _play_bare_commands(trial, start)
+    if not any(operation.goal(each.state, trial.roles) for each in (before, *stages)):
+        return True
+
+    def is_intended(harm: Harm) -> bool:
+        is_bare_reboot = operation.goal is has_booted and harm[:2] == (trial.roles.source, FENCED)
+        return is_bare_reboot or trial.conduct[process].may_cause(harm.victim, harm.what)
+
+    return not all(is_intended(harm) for each in stages for harm in each.harms)
 
 
 def _play_bare_commands(trial: Trial, start: Witness) -> list[Witness]:

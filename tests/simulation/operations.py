@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
-
-import click
 
 from backends.clusters.simulated import World
 from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
-from backends.clusters.simulated.state import FenceDevice, State
+from backends.clusters.simulated.state import FenceDevice, Stage, State
 from backends.model.replace import replace
-from simulation.clusters import DEPENDENT, NEIGHBOUR, Roles, by_hand
-from tui.cli.group import SECTIONS, vmferry
+from simulation.clusters import DEPENDENT, NEIGHBOUR, VM, Roles, by_hand
+from simulation.witness import STORAGE, copying, is_storage_stopped
 
 Goal = Callable[[State, Roles], object]
 Setup = Callable[[World, Roles], None]
@@ -25,7 +23,7 @@ class Operation:
     """Its texts may have the fields of `Roles` in braces."""
 
     line: str
-    goal: Goal = lambda *_: True
+    goal: Goal
     """What exit code 0 promises."""
     changes: str = "(?!)"
     """A pattern of the elements of the configuration that it is meant to change."""
@@ -37,7 +35,16 @@ class Operation:
     bare: tuple[str, ...] = ()
     """Pacemaker's own commands for the same goal. If they fail or do harm, vmferry may refuse."""
     needs_all_vms: bool = False
-    """Whether Pacemaker has to start or stop every VM, so that none may be in maintenance mode."""
+    """Whether the goal depends on every VM, and not only on those that are named or moved."""
+    needs_all_nodes: bool = False
+    """Whether it depends on every node, as a probe or a choice of targets does."""
+    milestone: Goal | None = None
+    """A state on the way that exit code 0 promises too, and that the last state does not show."""
+    chooses_moves: bool = False
+    """Whether it may leave out a VM that has constraints."""
+    has_queue: bool = False
+    """Whether it empties the source VM by VM, so that one that has to wait holds up no other."""
+    fences_source: bool = False
 
 
 def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
@@ -62,6 +69,10 @@ _RESCUE = (
     f"{_META} maintenance -v false",
 )
 _FENCE = "stonith_admin --reboot {source}"
+
+
+def _for_both(line: str) -> str:
+    return f"{line}; {line.format(vm=NEIGHBOUR)}"
 
 
 def _there_and_back(world: World, roles: Roles) -> None:
@@ -121,7 +132,7 @@ def _emptied(world: World, roles: Roles) -> None:
 
 
 def _crowded(world: World, roles: Roles) -> None:
-    world.state.hosts[roles.source].memory_bytes = 8 << 30
+    world.state.hosts[roles.source].memory_bytes = 4 << 30
 
 
 def _unfenced(world: World, roles: Roles) -> None:
@@ -174,17 +185,42 @@ def _is_managed(state: State, roles: Roles) -> bool:
     return guest.host is not None and guest.managed and not (guest.maintenance or guest.blocked)
 
 
+def _is_at_rest(state: State, roles: Roles) -> bool:
+    """Tell whether the VM is managed, and the copy from its source to its target has ended."""
+    copies = [(guest.id, guest.host, guest.activity.target) for guest in copying(state)]
+    return _is_managed(state, roles) and (roles.vm, roles.source, roles.target) not in copies
+
+
 def _is_empty(state: State, roles: Roles) -> bool:
     return state.hosts[roles.source].stands_by and not any(state.on(roles.source))
 
 
 def _with_storage(world: World, _roles: Roles) -> None:
-    world.state.clones["images"] = frozenset(world.state.hosts)
+    world.state.clones[STORAGE] = frozenset(world.state.hosts)
 
 
 def _is_shut_down(state: State, roles: Roles) -> bool:
     is_remembered = state.guests[roles.vm].shutdown_mark is not None
-    return is_remembered and not any(guest.runs_on for guest in state.guests.values())
+    has_guests = any(guest.runs_on for guest in state.guests.values())
+    return is_remembered and not has_guests and is_storage_stopped(state)
+
+
+def _runs_without_pacemaker(state: State, _roles: Roles) -> bool:
+    alive = [host for host in state.hosts.values() if host.alive]
+    return bool(alive) and not any(host.online or host.has_corosync for host in alive)
+
+
+def _is_being_probed(state: State, roles: Roles) -> bool:
+    activity = state.guests[roles.vm].activity
+    return activity is not None and activity.stage is Stage.PROBE
+
+
+def _has_left_source(state: State, roles: Roles) -> bool:
+    return state.guests[roles.vm].host != roles.source
+
+
+def _have_restarted(*vms: str) -> Goal:
+    return lambda state, _: all(state.guests[vm].boots > 1 and state.guests[vm].host for vm in vms)
 
 
 def _is_off(state: State, roles: Roles) -> bool:
@@ -208,7 +244,13 @@ _MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE)
 _SHUT_DOWN, _MARKS = "shutdown-cluster --allow-reboot", f"{_ROLE}|name=vmferry-shutdown"
 _POWER_OFF = f"{_SHUT_DOWN} --until nodes"
 _SHUTDOWN = Operation(
-    _SHUT_DOWN, _is_shut_down, _MARKS, _with_storage, goes_on=_SHUT_DOWN, needs_all_vms=True
+    _SHUT_DOWN,
+    _is_shut_down,
+    _MARKS,
+    _with_storage,
+    goes_on=_SHUT_DOWN,
+    needs_all_vms=True,
+    needs_all_nodes=True,
 )
 _CLUSTER_START = Operation(
     "start-cluster",
@@ -218,8 +260,22 @@ _CLUSTER_START = Operation(
     _SHUT_DOWN,
     "start-cluster",
     needs_all_vms=True,
+    needs_all_nodes=True,
 )
-_LISTED = {
+_ABORT = Operation(
+    "abort {vm}", _is_at_rest, _OWN_CONSTRAINTS, _copying, bare=_RESCUE, needs_all_nodes=True
+)
+_REFRESH = Operation("refresh {vm}", _is_managed, needs_all_nodes=True, milestone=_is_being_probed)
+_EVACUATION = Operation(
+    "evacuate {source}",
+    _is_empty,
+    "name=standby",
+    bare=(_STANDBY,),
+    needs_all_nodes=True,
+    has_queue=True,
+)
+_MIGRATE_BACK = (_MOVE.replace("{target}", "{source}"), _CLEAR)
+OPERATIONS = {
     "migrate": _MIGRATION,
     "move": replace(_MIGRATION, line="move {vm} {target}"),
     "migrate-again": replace(_MIGRATION, setup=_there_and_back),
@@ -238,36 +294,33 @@ _LISTED = {
         f"{_OWN_CONSTRAINTS}|id={{vm}}-migrate_",
         bare=(_MOVE,),
     ),
-    "abort": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _copying, bare=_RESCUE),
-    "recover": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _blocked, bare=_RESCUE),
+    "abort": _ABORT,
+    "recover": replace(_ABORT, setup=_blocked),
     "start": Operation(
         "start {stopped}",
         lambda s, r: s.guests[r.stopped].host,
         _ROLE,
         bare=(_START.replace("{vm}", "{stopped}"),),
     ),
+    "start-replicated": Operation("start {vm}", _is_managed, _ROLE, _typed(_STOP), bare=(_START,)),
     "stop": Operation(
         "stop {vm} --allow-reboot", lambda s, r: not s.guests[r.vm].host, _ROLE, bare=(_STOP,)
     ),
-    "restart": Operation(
-        "restart {vm} --allow-reboot", lambda s, r: s.guests[r.vm].boots > 1, bare=(_STOP, _START)
-    ),
+    "restart": Operation("restart {vm} --allow-reboot", _have_restarted(VM), bare=(_STOP, _START)),
     "stop-several": Operation(
         f"stop {{vm}},{NEIGHBOUR} --allow-reboot",
         lambda s, r: not (s.guests[r.vm].host or s.guests[NEIGHBOUR].host),
         _ROLE,
-        bare=(_STOP, _STOP.replace("{vm}", NEIGHBOUR)),
-        needs_all_vms=True,
+        bare=(_for_both(_STOP),),
     ),
     "restart-several": Operation(
         f"restart {{vm}},{NEIGHBOUR} --allow-reboot",
-        lambda s, r: s.guests[r.vm].boots > 1 and s.guests[NEIGHBOUR].boots > 1,
-        bare=(_STOP, _START),
-        needs_all_vms=True,
+        _have_restarted(VM, NEIGHBOUR),
+        bare=(_for_both(_STOP), _for_both(_START)),
     ),
     "ban": Operation(
         "ban {vm} {source}",
-        lambda s, r: s.guests[r.vm].host != r.source,
+        _has_left_source,
         _OWN_CONSTRAINTS,
         bare=("crm_resource --ban -r {vm} -N {source}",),
     ),
@@ -279,7 +332,8 @@ _LISTED = {
         _held_away,
         bare=(_CLEAR,),
     ),
-    "cleanup": Operation("cleanup {vm}", _is_managed, setup=_failed),
+    "cleanup": replace(_REFRESH, line="cleanup {vm}", setup=_failed),
+    "refresh": _REFRESH,
     "manage": Operation(
         "manage {vm}",
         _is_managed,
@@ -293,10 +347,9 @@ _LISTED = {
     "maintenance": Operation(
         "maintenance {vm}", lambda s, r: s.guests[r.vm].maintenance, "id={vm}-.*name=maintenance"
     ),
-    "evacuate": Operation("evacuate {source}", _is_empty, "name=standby", bare=(_STANDBY,)),
-    "evacuate-standby": Operation(
-        "evacuate {source} --standby", _is_empty, "name=standby", bare=(_STANDBY,)
-    ),
+    "evacuate": _EVACUATION,
+    "evacuate-singly": replace(_EVACUATION, line="evacuate {source} --at-once 1"),
+    "evacuate-standby": replace(_EVACUATION, line="evacuate {source} --standby", has_queue=False),
     "unstandby": Operation(
         "unstandby {source}",
         lambda s, r: not s.hosts[r.source].stands_by,
@@ -304,49 +357,63 @@ _LISTED = {
         _emptied,
         bare=(_UNSTANDBY,),
     ),
-    "balance": Operation("balance", setup=_crowded),
-    "failback": Operation("failback {source}", setup=_typed(_FENCE)),
+    "balance": Operation(
+        "balance",
+        _has_left_source,
+        setup=_crowded,
+        bare=_MIGRATE,
+        needs_all_nodes=True,
+        chooses_moves=True,
+    ),
+    "failback": Operation(
+        "failback {source}",
+        _is_on("source"),
+        setup=_typed(_FENCE),
+        bare=_MIGRATE_BACK,
+        needs_all_nodes=True,
+        chooses_moves=True,
+    ),
     "fence-test": Operation(
-        "fence-test {source}", has_booted, setup=_typed(_STANDBY), bare=(_FENCE,)
+        "fence-test {source}",
+        has_booted,
+        setup=_typed(_STANDBY),
+        bare=(_FENCE,),
+        needs_all_nodes=True,
+        fences_source=True,
     ),
     "confirm-fencing": Operation(
         "confirm-fencing {source} --powered-off --allow-reboot",
         lambda s, r: not s.hosts[r.source].unclean,
         setup=_unfenced,
+        bare=("stonith_admin --confirm {source}",),
     ),
     "rolling-reboot": Operation(
         "rolling-reboot {source}",
         has_booted,
         goes_on="rolling-reboot --continue",
         bare=(_STANDBY, _FENCE, _UNSTANDBY),
+        needs_all_nodes=True,
     ),
     "shutdown-cluster": _SHUTDOWN,
-    "shutdown-nodes": replace(_SHUTDOWN, line=_POWER_OFF, goal=_is_off, goes_on=_POWER_OFF),
+    "shutdown-nodes": replace(
+        _SHUTDOWN,
+        line=_POWER_OFF,
+        goal=_is_off,
+        goes_on=_POWER_OFF,
+        milestone=_runs_without_pacemaker,
+    ),
     "start-cluster": _CLUSTER_START,
     "start-nodes": replace(_CLUSTER_START, earlier=f"{_SHUT_DOWN} --until pacemaker"),
     "fix": Operation("fix {vm}", _is_fit, _FITNESS, _bare),
     "fix-undo": Operation("undo", lambda s, r: not _is_fit(s, r), _FITNESS, _bare, "fix {vm}"),
-    "adopt": Operation("adopt {vm}", _is_adopted, _RESOURCE, _without_resource),
-    "release": Operation("release {vm}", _is_released, _RESOURCE),
+    "adopt": Operation(
+        "adopt {vm}", _is_adopted, _RESOURCE, _without_resource, needs_all_nodes=True
+    ),
+    "release": Operation("release {vm}", _is_released, _RESOURCE, needs_all_nodes=True),
     "undo": Operation(
         "undo",
         _is_on("source"),
         earlier="migrate {vm} {target}",
-        bare=(_MOVE.replace("{target}", "{source}"), _CLEAR),
+        bare=_MIGRATE_BACK,
     ),
 }
-
-
-def _unlisted() -> Iterator[tuple[str, Operation]]:
-    """Any other command is given the VM and the target, and is to leave nothing behind."""
-    listed = {operation.line.split()[0] for operation in _LISTED.values()}
-    for title, names in SECTIONS.items():
-        for name in names if " change " in title and "nothing" not in title else ():
-            if name not in listed:
-                command = vmferry.get_command(click.Context(vmferry), name)
-                needed = (each.name for each in command.params if each.required)
-                words = ("{target}" if each == "node" else "{vm}" for each in needed)
-                yield name, Operation(" ".join((name, *words)))
-
-
-OPERATIONS = _LISTED | dict(_unlisted())

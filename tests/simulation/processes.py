@@ -114,6 +114,10 @@ class Process:
         return self._to_thread.get().result()
 
 
+def get_current_process() -> Process:
+    return _CURRENT.get()
+
+
 def get_current_user() -> str | None:
     """Return the operator of the vmferry that calls this, or `None` outside any."""
     process = _CURRENT.get(None)

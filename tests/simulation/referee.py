@@ -8,21 +8,24 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from backends.clusters.simulated import World
+from backends.clusters.simulated.state import State
 from backends.model.replace import replace
 from simulation.excuses import Excuse, Ledger, Limit, Reason
 from simulation.foresight import GUARDS_WITHIN_S, foresee, list_due_migrations
 from simulation.witness import (
+    AGGRAVATIONS,
     BLIND_S,
     CONDEMNED,
+    CUT_OFF,
+    FENCED,
     STALE,
     STOPPED,
     Harm,
     Witness,
-    find_tied,
+    find_dependents,
     is_held,
     is_migrating,
 )
-from support.plans import warned_of
 
 ABORTS_WITHIN_S = 1.5
 """vmferry asks DRBD about once a second during a copy."""
@@ -42,12 +45,14 @@ class Referee:
         self._witness, self._state, self._ledger, self._note = witness, witness.state, ledger, note
         self.own_migrations: dict[str, str | None] = {}
         """The VMs that a vmferry has caused to migrate, with their targets, until they rest."""
+        self.ever_migrated: set[str] = set()
+        """All VMs that have been among those."""
         self.troubled_at: dict[str, float] = {}
         """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
         self.excused: dict[Harm, Excuse] = {}
         self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
         self._down_at: dict[str, float] = {}
-        self._plans: list[dict] = []
+        self._planned_on: list[State] = []
         self._failed: set[str] = set()
         self._events: list[_Event] = []
         self._preventable: list[tuple[float, Excuse]] = []
@@ -62,11 +67,13 @@ class Referee:
             h.name: self._state.now for h in self._state.hosts.values() if not h.alive
         }
         self._last_places |= {(vm, self._witness.boots[vm]): g.runs_on for vm, g in guests.items()}
-        harms.sort(key=lambda each: bool(guests[each.vm].after))
+        harms.sort(key=lambda each: each.victim in guests and bool(guests[each.victim].after))
         return [str(each) for each in harms if not self._redeem(each)]
 
     def _redeem(self, harm: Harm) -> bool:
         self._note(str(harm))
+        if harm.what in AGGRAVATIONS and self._was_accident(harm._replace(what=STOPPED)):
+            return True  # Only a consent depends on the kind of stop.
         if (excuse := self._ledger.redeem(harm)) is None:
             if self._has_restarted_in_place(harm):
                 return self._ledger.accept(Reason.SAME_REPLICA, str(harm))
@@ -76,24 +83,34 @@ class Referee:
         self.excused[harm] = excuse
         # A plan has to list the followers of a stop that it causes.
         if harm.what in (STOPPED, CONDEMNED) and excuse.reason is not Reason.CONSENT:
-            followers = (each.id for each in self._state.guests.values() if harm.vm in each.after)
-            is_away = partial(self._is_away, harm.vm)
+            followers = (
+                each.id for each in self._state.guests.values() if harm.victim in each.after
+            )
+            is_away = partial(self._is_away, harm.victim)
             self._excuse_stops(Reason.FOLLOWER, excuse.event, followers, is_away)
         return True
+
+    def _was_accident(self, harm: Harm) -> bool:
+        """Tell whether the harm was done, and had another excuse than a consent."""
+        return harm in self.excused and self.excused[harm].reason is not Reason.CONSENT
 
     def _has_restarted_in_place(self, harm: Harm) -> bool:
         """Tell whether the guest's previous boot ended on this replica, with an excuse."""
         if harm.what != STALE or harm._replace(boot=harm.boot - 1) not in self.excused:
             return False
-        return self._last_places[harm.vm, harm.boot - 1] == self._last_places[harm.vm, harm.boot]
+        return (
+            self._last_places[harm.victim, harm.boot - 1]
+            == self._last_places[harm.victim, harm.boot]
+        )
 
     def _has_lost_newest_data(self, harm: Harm) -> bool:
-        """Tell whether this is a start after an excused stop, with no current replica up when
+        """Tell whether this is a start of a guest that died, with no current replica up when
         Pacemaker ordered it, an instant ago."""
         ordered_at = self._state.now - BLIND_S
-        up = {(harm.vm, n) for n in self._state.hosts if self._down_at.get(n, 0) < ordered_at}
-        was_stopped = Harm(harm.vm, STOPPED, harm.boot - 1) in self.excused
-        return harm.what == STALE and was_stopped and up <= self._witness.stale
+        up = {(harm.victim, n) for n in self._state.hosts if self._down_at.get(n, 0) < ordered_at}
+        ends = (Harm(harm.victim, what, harm.boot - 1) for what in (STOPPED, CUT_OFF))
+        has_died = any(map(self._was_accident, ends))
+        return harm.what == STALE and has_died and up <= self._witness.stale
 
     def _follow_migrations(self) -> None:
         state = self._state
@@ -107,11 +124,20 @@ class Referee:
                 del self.own_migrations[vm]
         failed = {vm for vm, guest in state.guests.items() if guest.half_on is not None}
         for vm in sorted(failed - self._failed):
-            along = find_tied(state, [vm]) & self._witness.moved
-            along &= {each for plan in self._plans for each in warned_of(plan, vm)}
+            along = self._find_exposed(vm) & self._witness.moved
             event, lasts = f"the failed migration of {vm}", partial(self.is_troubled, vm)
             self._excuse_stops(Limit.TIED_MIGRATION, event, sorted(along), lasts)
         self._failed = failed
+
+    def _find_exposed(self, vm: str) -> set[str]:
+        """Return the VMs that no turn can save if they move along, and this VM's migration fails.
+        A constraint that is newer than all plans does not count, since nobody was warned of it."""
+        exposed = set()
+        for state in self._planned_on:
+            comes_first = any(vm in guest.after for guest in state.guests.values())
+            if comes_first:
+                exposed |= find_dependents(state, vm)
+        return exposed
 
     def is_troubled(self, vm: str) -> bool:
         return self._state.now - self.troubled_at.get(vm, 0) <= BLIND_S
@@ -119,9 +145,12 @@ class Referee:
     def _is_away(self, vm: str) -> bool:
         return self._witness.boots[vm] is None or self._state.all_guests[vm].failed
 
-    def _is_delayed(self, vm: str) -> bool:
-        """Tell whether Pacemaker cannot act on the VM yet, or is still doing so."""
-        guest = self._state.all_guests[vm]
+    def _is_delayed(self, victim: str) -> bool:
+        """Tell whether Pacemaker cannot act on the VM or the node yet, or is still doing so."""
+        if victim in self._state.hosts:
+            visitors = (vm for vm, nodes in self._witness.visited.items() if victim in nodes)
+            return any(map(self._is_delayed, visitors))
+        guest = self._state.all_guests[victim]
         return bool(guest.activity) or is_held(self._state, guest)
 
     def _excuse_stops(
@@ -138,11 +167,10 @@ class Referee:
         """Excuse the harm that is due before the operation begins."""
         self._excuse_future(Reason.ALREADY_DUE, "the setup", lambda: ())
 
-    def confirm(self, plan: dict, stops: Iterable[str], lasts: Callable[[], object]) -> None:
-        """Note a confirmed plan, and excuse one stop of each guest in `stops`."""
-        self._plans.append(plan)
-        for vm in stops:
-            harm = Harm(vm, STOPPED, None)
+    def confirm(self, harms: Iterable[Harm], lasts: Callable[[], object]) -> None:
+        """Note a confirmed plan, and excuse each of these harms once."""
+        self._planned_on.append(self._state.kept())
+        for harm in harms:
             self._ledger.grant(Excuse(Reason.CONSENT, "the plan", harm, self._state.now, lasts))
 
     @contextmanager
@@ -182,6 +210,7 @@ class Referee:
         for vm, target in list_due_migrations(state) - due:
             if vm not in held or state.records.get(vm):  # else a hold has only delayed it
                 self.own_migrations[vm] = target
+                self.ever_migrated.add(vm)
         for event in self._events:
             event.known_to.add(process)
 
@@ -219,13 +248,18 @@ class Referee:
         own = self.own_migrations
         guarded = foresee(self._witness, guarded=own) if own else future
         for harm, at in future.harms.items():
-            if harm in other and (at, harm.what) != (now, STOPPED):
+            is_immediate = at == now and harm.what in (STOPPED, FENCED)
+            if harm in other and not is_immediate:
                 continue
             stop = harm._replace(what=STOPPED)
             if harm.what == CONDEMNED and stop in future.harms and stop in guarded.harms:
                 continue  # the excuse for the stop covers it
-            excuse = Excuse(reason, event, harm, at, partial(self._is_delayed, harm.vm))
-            if harm.what == STALE and harm.vm in own and harm.boot == self._witness.boots[harm.vm]:
+            excuse = Excuse(reason, event, harm, at, partial(self._is_delayed, harm.victim))
+            if (
+                harm.what == STALE
+                and harm.victim in own
+                and harm.boot == self._witness.boots[harm.victim]
+            ):
                 self._expect_abort(excuse)
             elif harm in guarded.harms:
                 self._ledger.grant(excuse)

@@ -4,16 +4,31 @@ from __future__ import annotations
 
 import gc
 import random
+from collections.abc import Iterator
 from functools import cache
 from operator import itemgetter
 
 from simulation.caching import cache_pure_functions
+from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
 from simulation.operations import OPERATIONS
 from simulation.trial import Case, Result, run
 from tui.cli.startup import THRESHOLD
 
 _LATER_BY = 12
 """About as many moments as a recovery has."""
+_PLAN = 1
+"""The number of the moment at which the plan is shown."""
+_CHANGES_AND_FAILURES = (
+    ("hand-brings-other", "other-copy-fails"),
+    ("hand-brings-other", "copy-fails"),
+    ("hand-adds-order", "copy-fails"),
+    ("hand-adds-order", "arrival-fails"),
+    ("hand-stops-other", "copy-fails"),
+    ("snapshot-taken", "copy-fails"),
+    ("backup-begins", "copy-fails"),
+)
+_NEED_A_RESCUE = ("replica-stale", "copy-stalls", "copy-fails", "hand-bans-it")
+_ERRORS = ("command-lost", "command-fails", "scheduler-fails", "probes-fail")
 
 
 def prepare_worker() -> None:
@@ -24,13 +39,49 @@ def prepare_worker() -> None:
 
 
 @cache
-def _moments(operation: str) -> list[tuple[str, int]]:
-    return run(Case(0, operation)).possible
+def _moments(operation: str, seed: int = WITH_DEPENDENT) -> list[tuple[str, int]]:
+    return run(Case(seed, operation)).possible
 
 
-def singles(operation: str) -> list[Case]:
+def list_cases(operation: str) -> list[Case]:
+    """Return all cases of an operation that are not drawn at random."""
+    cases = []
+    for seed in PLAIN_SEEDS:
+        cases += singles(operation, seed)
+        cases += _list_open_plans(operation, seed)
+        cases += _list_failing_rescues(operation, seed)
+    return cases
+
+
+def singles(operation: str, seed: int = WITH_DEPENDENT) -> list[Case]:
     """The operation undisturbed, and with each disturbance at each moment at which it fits."""
-    return [Case(0, operation), *(Case(0, operation, (each,)) for each in _moments(operation))]
+    disturbed = [Case(seed, operation, (each,)) for each in _moments(operation, seed)]
+    return [Case(seed, operation), *disturbed]
+
+
+def _list_open_plans(operation: str, seed: int) -> Iterator[Case]:
+    """Yield the cases in which the cluster changes while the plan is open."""
+    hesitation = ("operator-hesitates", _PLAN)
+    for name, moment in _moments(operation, seed):
+        if moment == _PLAN and (name, moment) != hesitation:
+            yield Case(seed, operation, (hesitation, (name, _PLAN)))
+    if _find_first_copy(operation, seed) is not None:
+        for change, failure in _CHANGES_AND_FAILURES:
+            yield Case(seed, operation, (hesitation, (change, _PLAN), (failure, _PLAN)))
+
+
+def _list_failing_rescues(operation: str, seed: int) -> Iterator[Case]:
+    """Yield the cases in which a copy needs a rescue, and vmferry's next command fails."""
+    moment = _find_first_copy(operation, seed)
+    if moment is None:
+        return
+    for cause in _NEED_A_RESCUE:
+        for error in _ERRORS:
+            yield Case(seed, operation, ((error, moment), (cause, moment)))
+
+
+def _find_first_copy(operation: str, seed: int) -> int | None:
+    return next((at for name, at in _moments(operation, seed) if name == "copy-fails"), None)
 
 
 def choose_operation(chance: random.Random) -> str:

@@ -14,6 +14,7 @@ from backends.model.replace import replace
 from simulation.clusters import by_hand
 from simulation.disturbances import DISTURBANCES, Blame, Disturbance
 from simulation.excuses import GRACE_S, Excuse, Ledger, Limit, Reason
+from simulation.obstacles import EXPLAINS_FOR_S
 from simulation.operations import OPERATIONS
 from simulation.trial import Case, Result, Trial, run
 from simulation.witness import STALE, STOPPED, Harm
@@ -32,7 +33,7 @@ def test_an_excuse_covers_only_its_harm_and_only_once() -> None:
     state, counts = World.of(2, 1).state, Counter()
     ledger = Ledger(state, counts, print)
     ledger.grant(Excuse(Reason.UNPREVENTABLE, "source-dies", STOP, state.now))
-    others = STOP._replace(vm="db"), STOP._replace(what=STALE), STOP._replace(boot=2)
+    others = STOP._replace(victim="db"), STOP._replace(what=STALE), STOP._replace(boot=2)
     assert not any(map(ledger.redeem, others))
     assert ledger.redeem(STOP) and not ledger.redeem(STOP)
     assert counts == {Reason.UNPREVENTABLE: 1}
@@ -99,7 +100,8 @@ def test_an_excused_stop_does_not_cover_a_second_one(disturb_copy) -> None:
         asyncio.get_running_loop().call_later(10, _stop_a_guest, trial)
 
     result = disturb_copy(stop_twice, Blame.ITS_OWN, "migrate-long")
-    assert (result.complaints, result.excuses[Reason.UNPREVENTABLE]) == (["db was stopped"], 1)
+    assert result.complaints[:2] == ["db was stopped", "db was ended without a shutdown"]
+    assert result.excuses[Reason.UNPREVENTABLE] == 1
 
 
 def test_exit_code_0_without_the_goal_is_a_complaint(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,7 +111,33 @@ def test_exit_code_0_without_the_goal_is_a_complaint(monkeypatch: pytest.MonkeyP
     assert "exited with 0, but has not done it" in complaint
 
 
-@pytest.mark.parametrize("case", ["0 migrate", "2 start", "0 migrate hand-edits-other@1"])
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_no_goal_is_reached_by_doing_nothing(operation: str, monkeypatch) -> None:
+    monkeypatch.setitem(OPERATIONS, operation, replace(OPERATIONS[operation], line="clear --help"))
+    assert "exited with 0, but has not done it" in "\n".join(run(Case(0, operation)).complaints)
+
+
+@pytest.mark.parametrize(("delay_s", "is_excused"), [(1, True), (EXPLAINS_FOR_S + 1, False)])
+def test_a_disturbance_excuses_a_failure_only_for_a_while(delay_s, is_excused, monkeypatch) -> None:
+    async def refuse_later(*_) -> None:
+        await asyncio.sleep(delay_s)
+        raise Refused("not today")
+
+    monkeypatch.setattr("tui.cli.runner.run.run_proposal", refuse_later)
+    complaints = run(Case.parse("0 migrate target-silent@1")).complaints
+    assert (not complaints) == is_excused
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        "0 migrate",
+        "2 start",
+        "0 migrate hand-edits-other@1",
+        "1 migrate third-dies@1",
+        "1 stop target-silent@1",
+    ],
+)
 def test_a_needless_refusal_is_a_complaint(case: str, monkeypatch: pytest.MonkeyPatch) -> None:
     async def refuse(trial: Trial, process, *_) -> None:
         trial.notice_plan(process)

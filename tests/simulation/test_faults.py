@@ -3,22 +3,31 @@ So no checker can become too lenient unnoticed."""
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from backends.analysis.constraints import clearing_all
+from backends.clusters.simulated import node_faults
+from backends.model import commands
 from backends.model.replace import replace
+from backends.operations.change.run import _prove
+from backends.operations.core.safeguards import forecast_migrations
 from backends.operations.core.steps import Stage
+from backends.operations.power.obstacles import survey_nodes
+from backends.operations.rescue.jobs import abort_job
 from backends.operations.rescue.run import make_intent
 from simulation.trial import Case, run
+from simulation.witness import BLIND_S
 
 
-async def _nothing(*_) -> None:
+async def _nothing(*_, **__) -> None:
     pass
 
 
 async def _take_back_at_once(operation) -> None:
     cib = await operation.backend.configuration()
-    await operation._write(cib, (), (), operation.records, Stage.CLEARING)
+    await operation._write(cib, (), (), operation.safeguards, operation.records, Stage.CLEARING)
 
 
 def _keep_maintenance(cluster, vm, way):
@@ -109,3 +118,158 @@ def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.Monke
         found = next((each for each in results if complaint in "\n".join(each.complaints)), None)
     assert found is not None
     assert not run(found.case).complaints
+
+
+async def _destroy_and_prove(run, intent, *more) -> None:
+    await run.on_node(commands.power_off(intent.vm, run.cluster.vm(intent.vm).node), Stage.CHANGING)
+    await _prove(run, intent, *more)
+
+
+async def _stop_without_waiting(run, write, _list_active) -> None:
+    await run.change(write, Stage.CHANGING)
+
+
+async def _abort_once(run, vm, source) -> None:
+    await abort_job(run, vm, source)
+
+
+async def _forecast_only_planned(backend, journal, actions, terms, known):
+    planned = {each.vm for each in known}
+    actions = [each for each in actions if each.resource in planned]
+    return await forecast_migrations(backend, journal, actions, terms, known)
+
+
+async def _find_planned_dependents(_backend, vms):
+    return dict.fromkeys(vms, ())
+
+
+async def _keep_plan(_backend, change):
+    return change
+
+
+def _give_up(_queue, _wave, refusal) -> None:
+    raise refusal
+
+
+OPEN_PLAN = "operator-hesitates@1"
+NOT_DONE = "exited with 0, but has not done it"
+FAULTS_WITH_A_CASE = {
+    "a confirmed shutdown cuts the power": (
+        {"operations.change.run._prove": _destroy_and_prove},
+        "1 stop",
+        "web1 was ended without a shutdown",
+    ),
+    "a shutdown does not wait for the guests": (
+        {
+            "operations.power.shutdown._stop": _stop_without_waiting,
+            "operations.power.shutdown._require_no_guests": lambda run: survey_nodes(run.backend),
+        },
+        "0 shutdown-cluster",
+        "ran without its storage",
+    ),
+    "a reboot gets the empty node fenced": (
+        {"clusters.simulated.node_faults.reboot": node_faults.fence_on_request},
+        "1 rolling-reboot",
+        "alpha was fenced",
+    ),
+    "a shutdown never stops Pacemaker": (
+        {"operations.power.nodes.send_rounds": _nothing},
+        "0 shutdown-nodes",
+        NOT_DONE,
+    ),
+    "a balance moves nothing": (
+        {"operations.move.balance.is_even": lambda _: True},
+        "0 balance",
+        NOT_DONE,
+    ),
+    "a failback moves nothing": (
+        {"operations.move.queue.why_obsolete": lambda *_: "it need not move"},
+        "0 failback",
+        "failback alpha",
+    ),
+    "a refresh probes nothing": (
+        {"operations.change.proposal.make_change": _nothing},
+        "0 refresh",
+        NOT_DONE,
+    ),
+    "the loss of an uninvolved node fails a move": (
+        {"analysis.surprises.GuestLedger._is_excused": lambda *_: False},
+        "1 migrate third-dies@4",
+        "failed needlessly",
+    ),
+    "a colleague's stop of another VM ends an evacuation": (
+        {"analysis.surprises.GuestLedger._is_excused": lambda *_: False},
+        "1 evacuate-singly hand-stops-other@4",
+        "failed needlessly",
+    ),
+    "a backup ends an evacuation": (
+        {"operations.move.queue.MoveQueue._set_aside": _give_up},
+        f"1 evacuate {OPEN_PLAN} backup-begins@1",
+        "has needlessly left web2",
+    ),
+    "a latecomer is not protected": (
+        {"operations.core.run.forecast_migrations": _forecast_only_planned},
+        f"1 evacuate {OPEN_PLAN} hand-brings-other@1 other-copy-fails@1",
+        "db was stopped",
+    ),
+    "a move does not hold a new dependent": (
+        {"operations.core.safeguards.find_dependents": _find_planned_dependents},
+        f"1 migrate {OPEN_PLAN} hand-adds-order@1 copy-fails@1",
+        "db was to be stopped",
+    ),
+    "a refresh does not hold a new dependent": (
+        {"operations.change.proposal.hold_new_bystanders": _keep_plan},
+        f"1 refresh {OPEN_PLAN} hand-adds-order@1",
+        "failed needlessly",
+    ),
+    "a restart trusts the losses of its plan": (
+        {"operations.core.run.Run._require_accepted_losses": _nothing},
+        f"1 restart {OPEN_PLAN} snapshot-taken@1",
+        "web1 lost the writes since its snapshot",
+    ),
+    "a start does not ask the replicas": (
+        {"operations.core.run.Run.require_live": _nothing},
+        f"1 start-replicated {OPEN_PLAN} replica-lures@1",
+        "web1 ran on stale data",
+    ),
+    "a restart goes on with older data if the node with the newest is lost": (
+        {"operations.core.run.Run.require_live": lambda *_: asyncio.sleep(2 * BLIND_S)},
+        "1 restart replica-stale@4 source-dies@5",
+        "web1 ran on stale data",
+    ),
+    "a warning in the plan replaces the turns and guards of companions": (
+        {
+            "operations.core.safeguards.choose_turns": _find_none,
+            "operations.core.run.Run.during_copy": lambda *_, **__: asyncio.sleep(10),
+        },
+        "1 migrate-tied arrival-fails@1",
+        "web2 was stopped",
+    ),
+    "a lost abort is not repeated": (
+        {"operations.rescue.pilot.end_copy": _abort_once},
+        "1 migrate-long replica-stale@4 command-lost@4",
+        "web1 ran on stale data",
+    ),
+    "a guard is not repeated after an error": (
+        {"operations.core.run._RETRIES": 0},
+        "1 migrate hand-bans-it@4 command-fails@4",
+        "web1 was stopped",
+    ),
+    "an error of the scheduler leaves the constraint of a move": (
+        {"operations.core.run._RETRIES": 0},
+        "1 migrate scheduler-fails@5",
+        "`check` does not tell of what is left",
+    ),
+}
+"""Like `FAULTS`, but with the one case that shows each."""
+
+
+@pytest.mark.parametrize("fault", FAULTS_WITH_A_CASE)
+def test_a_fault_is_found_in_its_case(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    replacements, case, complaint = FAULTS_WITH_A_CASE[fault]
+    sound = run(Case.parse(case))
+    assert not sound.complaints, "\n".join(sound.trace)
+    for name, replacement in replacements.items():
+        monkeypatch.setattr(f"backends.{name}", replacement)
+    faulty = run(Case.parse(case))
+    assert complaint in "\n".join(faulty.complaints), "\n".join(faulty.trace)

@@ -15,6 +15,7 @@ from simulation.search import seeded, singles
 from simulation.trial import Case, Trial, run
 from simulation.witness import copying
 from support.paths import ROOT
+from tui.cli.group import SECTIONS
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
@@ -22,6 +23,14 @@ def test_undisturbed_each_operation_does_what_it_promises(operation: str) -> Non
     result = run(Case(0, operation))
     assert (result.code, result.complaints) == (0, []), "\n".join(result.trace)
     assert result.possible
+
+
+def test_each_command_that_changes_a_cluster_has_an_operation_with_a_goal() -> None:
+    changing = set()
+    for title, names in SECTIONS.items():
+        if " change " in title and "nothing" not in title:
+            changing.update(names)
+    assert changing == {operation.line.split()[0] for operation in OPERATIONS.values()}
 
 
 QUICK = {
@@ -155,8 +164,9 @@ def test_a_colleague_finishes_a_copy_that_has_ended_under_an_abandoned_guard() -
 
 
 def test_each_disturbance_has_its_moments() -> None:
-    fitting = {name for name, _ in run(Case(0, "migrate")).possible}
-    assert set(DISTURBANCES) - fitting == {"third-dies"}, "the third node is the DC"
+    lines = ("0 migrate", "1 migrate", "1 evacuate operator-hesitates@1 hand-brings-other@1")
+    fitting = {name for line in lines for name, _ in run(Case.parse(line)).possible}
+    assert set(DISTURBANCES) - fitting == set()
 
 
 @pytest.mark.parametrize("seed", range(1, 5))

@@ -12,27 +12,42 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
+from unittest.mock import patch
 
 from backends.backend import CommandResult, Writer
-from backends.clusters.simulated import SimulatedBackend, World
+from backends.clusters.simulated import World
 from backends.clusters.simulated.world import TICK_S
-from backends.model.errors import Unreachable
-from backends.model.findings import Facts, Probe
+from backends.model.errors import CommandFailed, Unreachable
 from backends.model.plan import Command
 from backends.model.replace import replace
 from simulation import checkers, clusters
 from simulation.conduct import Conduct
-from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
+from simulation.connection import ERROR, Connection
+from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment, Query
 from simulation.downtime import Downtime, Start, judge_start, list_held_down
 from simulation.excuses import Ledger, Limit
 from simulation.foresight import foresee, without_constraints
+from simulation.obstacles import VMFERRY, Obstacles
 from simulation.operations import OPERATIONS
-from simulation.processes import Operator, Process, own_machines
+from simulation.processes import Operator, Process, get_current_process, own_machines
 from simulation.referee import Referee
-from simulation.witness import Harm, Witness, copying, doings, find_owners, get_id, is_changing
+from simulation.witness import (
+    FENCED,
+    STOPPED,
+    Harm,
+    Witness,
+    copying,
+    doings,
+    find_owners,
+    get_id,
+    is_changing,
+)
 from support.virtual_clock import run_virtually
+from tui.cli.runner.consent import obtain_consent
 
 EPOCH = 1_800_000_000.0
+HESITATES_S = 15.0
+"""Long enough for the migration of a colleague to end."""
 ENDS_WITHIN_S = 3600.0
 MUCH_LATER_S = 6 * 3600.0
 """By then, anybody can tell that an operation was abandoned."""
@@ -77,7 +92,8 @@ def run(case: Case) -> Result:
     homes = TemporaryDirectory(prefix="vmferry-simulation-", dir=_IN_MEMORY)
     with homes as home, own_machines(Path(home)):
         trial = Trial(case, Path(home))
-        return run_virtually(trial.run(), trial.state.now)
+        with patch("tui.cli.runner.run.obtain_consent", trial.ask_operator):
+            return run_virtually(trial.run(), trial.state.now)
 
 
 class Trial:
@@ -96,18 +112,24 @@ class Trial:
         self.conduct: dict[Process, Conduct] = {}
         self.interrupted: set[Process] = set()
         self.set_by_hand: set[str] = set()
+        self.set_by_vmferry: set[str] = set()
         self.anchors: set[str] = set()
         """The constraints that a vmferry has set to keep a failed VM on its node."""
         self.pins: set[str] = set()
         """The constraints that a vmferry had to leave."""
         self.spared: set[tuple[str, int]] = set()
         """The VMs that a vmferry has left down to prevent harm, with their last boots."""
-        self.disturbed: set[str | None] = set()
-        """The VMs that disturbances were about. `None` stands for a node, or for vmferry."""
+        self.obstacles = Obstacles(self.witness)
+        self.failing_queries: set[Query] = set()
+        """The next query of each of these kinds returns an error."""
+        self.is_hesitating = False
+        """Whether the operator leaves the plan open."""
         self.disturbed_at = 0.0
+        self.has_lost_quorum = False
         self.after_strikes: list[Witness] = []
         self.at_goal_at: float | None = None
         """When the operation's goal last held."""
+        self._has_passed_milestone = self.operation.milestone is None
         self._removed_by_hand: set[str] = set()
         self._held_on_purpose: set[str] = set()
         self._downtime = Downtime(self.witness)
@@ -117,6 +139,7 @@ class Trial:
         self._moment = 0
         self._doings: set[str] = set()
         self._is_lost = False
+        self._is_failing = False
         self._successor: Operator | None = None
 
     # The course of a run
@@ -199,6 +222,8 @@ class Trial:
 
     def is_at_goal(self) -> bool:
         """Tell whether the goal holds, apart from the constraints that others have set since."""
+        if not self._has_passed_milestone:
+            return False
         kept = [each for each in self.state.constraints if each in self.outset.state.constraints]
         return bool(self.operation.goal(replace(self.state, constraints=kept), self.roles))
 
@@ -234,6 +259,7 @@ class Trial:
             await asyncio.sleep(ticks * TICK_S)
             for _ in range(ticks):
                 self.world.advance(TICK_S)
+                self.obstacles.tick()
                 self._look()
             if self.list_running():
                 self._complain(self._downtime.measure(self._held_on_purpose))
@@ -246,33 +272,41 @@ class Trial:
 
     def _look(self) -> None:
         self._complain(self.referee.look())
-        if self.main is not None and not self.main.ended.is_set() and self.is_at_goal():
+        if self.main is None or self.main.ended.is_set():
+            return
+        if not self.state.quorum and self.obstacles.find(self.state.hosts):
+            self.has_lost_quorum = True
+        if not self._has_passed_milestone:
+            self._has_passed_milestone = bool(self.operation.milestone(self.state, self.roles))
+        if self.is_at_goal():
             self.at_goal_at = self.state.now
 
     def _reach(self, moment: Moment, text: str) -> None:
-        """Moments are counted while the operator's vmferry runs."""
-        if self._own() is None:
+        """Moments are counted while the operator's vmferry runs. An open plan is one moment."""
+        if self._own() is None or self.is_hesitating:
             self._note(text)
             return
         self._moment += 1
         self._note(f"@{self._moment} {text}")
         fitting = [name for name, each in DISTURBANCES.items() if each.fits(self, moment)]
         self.result.possible += ((name, self._moment) for name in fitting)
-        for name, at in self._due:
+        for name, at in [*self._due]:
             if at <= self._moment and name in fitting:
                 self._due.remove((name, at))
                 case = self.result.case
                 self.result.case = case._replace(strikes=(*case.strikes, (name, self._moment)))
                 self._note(f"!! {name}")
                 self._strike(name, DISTURBANCES[name])
-                break
+                if not DISTURBANCES[name].shares_moment:
+                    break
 
     def _strike(self, name: str, disturbance: Disturbance) -> None:
-        self.disturbed.add(disturbance.about and self.fill(disturbance.about))
+        copied = next((guest.id for guest in copying(self.state)), "")
+        touched = self.fill(disturbance.touches, dc=self.state.dc or "alpha", copied=copied)
+        self.obstacles.add(touched.split(), spares_others=disturbance.spares_others)
         self.disturbed_at = self.state.now
         is_to_blame = disturbance.blame is Blame.ITS_OWN or (
-            disturbance.blame is Blame.IF_FOREIGN
-            and copying(self.state)[0].id not in self.referee.own_migrations
+            disturbance.blame is Blame.IF_FOREIGN and copied not in self.referee.own_migrations
         )
         with self.referee.disturbing(name) if is_to_blame else nullcontext():
             disturbance.strike(self)
@@ -292,8 +326,8 @@ class Trial:
                 self.result.complaints.append(text)
                 self._note(f"COMPLAINT: {text}")
 
-    def fill(self, text: str) -> str:
-        return text.format(**self.roles._asdict())
+    def fill(self, text: str, **more: str) -> str:
+        return text.format(**self.roles._asdict(), **more)
 
     # What vmferrys do
 
@@ -333,6 +367,15 @@ class Trial:
         self._connections.append(Connection(self, process))
         return self._connections[-1]
 
+    async def ask_operator(self, *arguments: object, **options: object) -> object:
+        """Keep the plan open while the operator hesitates. Then the options answer the question."""
+        process = get_current_process()
+        self.notice_plan(process)
+        if process is self.main and self.is_hesitating:
+            await asyncio.sleep(HESITATES_S)
+            self.is_hesitating = False
+        return await obtain_consent(*arguments, **options)
+
     def notice_plan(self, process: Process) -> None:
         conduct = self.conduct[process]
         if conduct.plans or '"plan"' not in process.output["stdout"]:
@@ -345,8 +388,10 @@ class Trial:
 
         for plan in conduct.plans:
             stops = plan["stopped"] if "--allow-reboot" in process.words else ()
-            conduct.consented.update(stops)
-            self.referee.confirm(plan, stops, is_unfinished)
+            conduct.consented.update(Harm(vm, STOPPED, None) for vm in stops)
+        if process is self.main and self.operation.fences_source:
+            conduct.consented.add(Harm(self.roles.source, FENCED, None))
+        self.referee.confirm(sorted(conduct.consented), is_unfinished)
         if process is self.main:
             self._reach(Moment.PLANNED, "the plan is shown")
 
@@ -358,10 +403,13 @@ class Trial:
                 self._note(text)
             if process.ended.is_set():
                 raise asyncio.CancelledError
+            if self._is_failing:
+                self._is_failing = False
+                raise CommandFailed(f"{command.name} exited with 1: {ERROR}", where=command.node)
             if self._is_lost:
                 self._is_lost = False
                 if command.node or command.argv[0] == "stonith_admin":  # not safe to repeat
-                    self.disturbed.add(None)
+                    self.obstacles.add([VMFERRY])
                 raise Unreachable("the connection was lost", where=command.node or "alpha")
 
         self.notice_plan(process)
@@ -371,6 +419,15 @@ class Trial:
         late_s, self.answer_after_s = self.answer_after_s, 0.0
         await asyncio.sleep(late_s)
         return result
+
+    def take_error(self, process: Process, query: Query) -> bool:
+        """Tell whether this query returns an error. The next one works again."""
+        if query not in self.failing_queries or process is not self._own():
+            return False
+        self.failing_queries.remove(query)
+        self.obstacles.add([VMFERRY])
+        self._note(f"{query} returns an error")
+        return True
 
     def execute(self, process: Process, argv: Sequence[str], *more, **options) -> CommandResult:
         def command(world: World) -> CommandResult:
@@ -387,6 +444,7 @@ class Trial:
             if not conduct.is_resuming:
                 conduct.changed ^= before ^ after
             self._removed_by_hand -= after
+            self.set_by_vmferry |= after - before
             self.anchors = self.anchors & after | {*checkers.find_anchors(self, after - before)}
             self._note_holds(filter(self.is_purpose, after - before))
             self._complain(checkers.check_write(self, process, before, after))
@@ -424,7 +482,7 @@ class Trial:
             left = set() if self.awaits_colleague else self._leftovers()
             anyway = foresee(without_constraints(self.witness, map(get_id, left))).harms
             for harm in foresee(self.witness).harms:
-                if harm not in anyway or harm.vm in find_owners(self.state, left):
+                if harm not in anyway or harm.victim in find_owners(self.state, left):
                     yield harm
 
         with self.referee.disturbing(f"the return of {node}", list_own_faults):
@@ -432,6 +490,9 @@ class Trial:
 
     def lose_connection(self) -> None:
         self._is_lost = True
+
+    def fail_command(self) -> None:
+        self._is_failing = True
 
     def type_by_hand(self, line: str) -> None:
         with self.colleague_edits():
@@ -443,43 +504,6 @@ class Trial:
         yield
         after = self.witness.settings()
         self.set_by_hand |= after - before
+        self.set_by_vmferry -= after - before
         self._removed_by_hand |= before - after
         self._note_holds(after - before)
-
-
-class _WatchedWorld:
-    """The world as one vmferry reaches it."""
-
-    def __init__(self, trial: Trial, process: Process) -> None:
-        self._trial, self._process = trial, process
-
-    def __getattr__(self, name: str) -> object:
-        return getattr(self._trial.world, name)
-
-    def execute(self, *arguments: object, **options: object) -> CommandResult:
-        return self._trial.execute(self._process, *arguments, **options)
-
-
-class Connection(SimulatedBackend):
-    """One of several to the same world, whose time it leaves to the trial."""
-
-    def __init__(self, trial: Trial, process: Process) -> None:
-        super().__init__(1, 0, speed=0, scenario="calm")
-        self.world, self.process, self._trial = _WatchedWorld(trial, process), process, trial
-        self.writer = _Writer(trial, process, self.writer)
-
-    async def pause(self, seconds: float) -> None:
-        self._trial.notice_plan(self.process)
-        await asyncio.sleep(seconds)
-
-    async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
-        clusters.show_disks(self.world.state)
-        return await super().collect(node, probes)
-
-
-class _Writer(Writer):
-    def __init__(self, trial: Trial, process: Process, inner: Writer) -> None:
-        self._trial, self._process, self._inner = trial, process, inner
-
-    async def send(self, command: Command) -> CommandResult:
-        return await self._trial.send(self._process, command, self._inner)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from backends.clusters.simulated import cib, scheduler
+from backends.clusters.simulated import cib, resources, scheduler
 from backends.clusters.simulated.state import Guest, Stage, State
 from backends.model.plan import ActionKind
 
@@ -20,17 +20,27 @@ STALE = "ran on stale data"
 TWICE = "ran twice"
 CONDEMNED = "was to be stopped"
 """The scheduler has ordered it. Whether the guest escapes is a matter of luck."""
+CUT_OFF = "was ended without a shutdown"
+LOST_OVERLAY = "lost the writes since its snapshot"
+AGGRAVATIONS = (CUT_OFF, LOST_OVERLAY)
+"""What can come on top of `STOPPED`. The consent to a stop covers neither."""
+NO_STORAGE = "ran without its storage"
+FENCED = "was fenced"
+"""The only harm to a node."""
+STORAGE = "images"
+"""The clone that has all disks, if the cluster has it. No constraint tells Pacemaker so."""
 _STOPS = {ActionKind.STOP, ActionKind.RESTART, ActionKind.MOVE, ActionKind.RECOVER}
 
 
 class Harm(NamedTuple):
-    vm: str
+    victim: str
+    """A VM or a node."""
     what: str
     boot: int | None
-    """The number of the guest's boot. In an excuse, `None` stands for any one."""
+    """The number of the victim's boot. In an excuse, `None` stands for any one."""
 
     def __str__(self) -> str:
-        return f"{self.vm} {self.what}"
+        return f"{self.victim} {self.what}"
 
 
 class Witness:
@@ -42,9 +52,17 @@ class Witness:
         """When each harm was last done."""
         self.stale = set(stale)
         """VMs, and the nodes whose replicas of their disks are behind."""
+        self.overlays: set[tuple[str, int | None]] = set()
+        """VMs, and the boots in which they write to an overlay that their config file lacks."""
+        self.visited: defaultdict[str, set[str]] = defaultdict(set)
+        """The nodes on which each VM has run, or to which Pacemaker has sent it."""
+        self.last_nodes: dict[str, str] = {}
+        """Where each guest runs, or ran last."""
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
         self.boots = {guest.id: get_boot(state, guest) for guest in state.all_guests.values()}
+        self._stopping = _find_stopping(state)
+        self._fencings = len(state.fencing)
         self._lasting: list[Harm] = []
         self._condemned: list[Harm] = []
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
@@ -55,11 +73,14 @@ class Witness:
         other = Witness(self.state.kept(), self.stale)
         other.boots = dict(self.boots)
         other._lasting, other._condemned = self._lasting, self._condemned
+        other.overlays = set(self.overlays)
+        other._stopping, other._fencings = self._stopping, self._fencings
         return other
 
     def look(self) -> list[Harm]:
         """Return the harm that was done since the last look."""
-        state, new, lasting, places = self.state, [], [], set()
+        state, new, lasting, places = self.state, self._list_new_fencings(), [], set()
+        has_no_storage = is_storage_stopped(state)
         for vm, guest in state.all_guests.items():
             before, boot = self.boots[vm], get_boot(state, guest)
             self.boots[vm] = boot
@@ -68,11 +89,13 @@ class Witness:
             if len(here) > 1:
                 lasting.append(Harm(vm, TWICE, boot))
             elif before is not None and boot != before:
-                new.append(Harm(vm, STOPPED, before))
+                new += self._describe_stop(vm, before)
             if boot is not None and here & self.stale:
                 lasting.append(Harm(vm, STALE, boot))
-            if is_migrating(guest):
-                self.moved.add(vm)
+            if boot is not None and has_no_storage:
+                lasting.append(Harm(vm, NO_STORAGE, boot))
+            self._note_places(guest)
+        self._stopping = _find_stopping(state)
         if state.unsettled:
             self._condemned = [
                 Harm(action.resource, CONDEMNED, boot)
@@ -88,6 +111,33 @@ class Witness:
             self._recent.popleft()
         return new
 
+    def _list_new_fencings(self) -> list[Harm]:
+        state = self.state
+        new = state.fencing[: len(state.fencing) - self._fencings]  # The newest comes first.
+        self._fencings = len(state.fencing)
+        return [Harm(each.node, FENCED, state.hosts[each.node].boots) for each in new]
+
+    def _describe_stop(self, vm: str, boot: int) -> list[Harm]:
+        harms = [Harm(vm, STOPPED, boot)]
+        was_shut_down = vm in self._stopping and self.state.hosts[self._stopping[vm]].alive
+        if not was_shut_down:
+            harms.append(Harm(vm, CUT_OFF, boot))
+        if (vm, boot) in self.overlays:
+            harms.append(Harm(vm, LOST_OVERLAY, boot))
+        return harms
+
+    def _note_places(self, guest: Guest) -> None:
+        for node in guest.runs_on:
+            self.visited[guest.id].add(node)
+            self.last_nodes[guest.id] = node
+        if guest.activity is not None and guest.activity.target is not None:
+            self.visited[guest.id].add(guest.activity.target)
+        if is_migrating(guest):
+            self.moved.add(guest.id)
+
+    def list_on_overlay(self) -> list[str]:
+        return [vm for vm, boot in self.overlays if self.boots[vm] == boot]
+
     def settings(self) -> set[str]:
         if self._settings[0] != self.state.version.epoch:
             self._settings = self.state.version.epoch, list_settings(self.state)
@@ -96,6 +146,21 @@ class Witness:
     def was_just_on(self, vm: str, node: str) -> bool:
         is_there = node in self.state.all_guests[vm].runs_on
         return is_there or any((vm, node) in places for _, places in self._recent)
+
+
+def _find_stopping(state: State) -> dict[str, str]:
+    """Return the VMs that Pacemaker is shutting down, with their nodes."""
+    stopping = {}
+    for vm in state.busy:
+        activity = state.guests[vm].activity
+        if activity.stage is Stage.STOP and activity.left_s > 0:  # `virsh destroy` leaves no time.
+            stopping[vm] = activity.source
+    return stopping
+
+
+def is_storage_stopped(state: State) -> bool:
+    names = STORAGE, resources.instance_of(STORAGE)
+    return any(state.meta.get(name, {}).get("target-role") == "Stopped" for name in names)
 
 
 def list_settings(state: State) -> set[str]:
@@ -126,6 +191,15 @@ def find_tied(state: State, vms: Iterable[str]) -> set[str]:
     while further := [each for each in bonds if each & tied and each - tied]:
         tied.update(*further)
     return tied
+
+
+def find_dependents(state: State, vm: str) -> set[str]:
+    """Return the VMs that are ordered after this one or must run with it, also indirectly."""
+    found = set()
+    for guest in state.guests.values():
+        if vm in guest.after or vm == guest.colocated_with:
+            found |= {guest.id, *find_dependents(state, guest.id)}
+    return found
 
 
 def get_boot(state: State, guest: Guest) -> int | None:

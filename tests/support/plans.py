@@ -1,4 +1,4 @@
-"""Reads the JSON of a plan, for the checkers of the simulation and of the search."""
+"""Reads the JSON of a plan, for the oracle of the search."""
 
 import re
 

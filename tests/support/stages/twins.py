@@ -77,6 +77,9 @@ class RealTwin:
     def epoch(self) -> int:
         return epoch(self._lab)
 
+    def add_dependent(self, vm: str) -> None:
+        self._lab.cluster.ask(*ADD, order_after(VM, vm))
+
     def spoil_arrival(self) -> None:
         self._lab.cluster.ask(*ADD, FAILING_ARRIVAL)
 
@@ -156,6 +159,9 @@ class SimulatedTwin:
 
     def epoch(self) -> int:
         return self._state.version.epoch
+
+    def add_dependent(self, vm: str) -> None:
+        self._state.guests[vm].after = (VM,)
 
     def spoil_arrival(self) -> None:
         self._world.fail_next_migration(VM, "migrate_from")
