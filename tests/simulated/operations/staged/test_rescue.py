@@ -7,12 +7,14 @@ import pytest
 
 from backends.clusters.simulated.state import MiB
 from backends.model import commands
+from backends.model.change import Hold
 from backends.model.cluster import Constraint, ConstraintKind, Operation, Phase, VMState
-from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
+from backends.operations.core.release import Go, Keep, Release, examine_release
 from backends.operations.rescue.hazards import EndangeredCopies
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.recovery import is_protected
@@ -25,6 +27,8 @@ from support.operations.states import (
     MIGRATE,
     PROTECTED,
     SILENCE,
+    START,
+    STOPPED,
     UNCLEAN,
     hold,
     migrating,
@@ -32,6 +36,7 @@ from support.operations.states import (
     with_records,
     with_vm,
 )
+from support.storage.replicas import on_drbd, split
 from support.waiting import until
 from support.workflow_helpers import carry_out, confirm_and_run, cut_short, is_copying, written
 
@@ -184,9 +189,11 @@ async def test_guard_aborts_a_copy_to_a_node_that_shuts_down(backend, journal, c
 async def test_maintenance_mode_of_a_colleague_outlasts_the_abort(backend, context, copying):
     typed(backend, *commands.set_maintenance("web1").argv)
     await backend.refresh()
-    await abort(context)
+    aborting = asyncio.create_task(abort(context))
+    await asyncio.wait([aborting], timeout=30)
+    assert PROBING not in " ".join(written(backend)), "the colleague may end it at any moment"
+    await aborting
     assert is_held_and_running(backend)
-    assert "TRUE" not in " ".join(written(backend))
 
 
 @pytest.mark.parametrize(
@@ -226,7 +233,7 @@ async def test_constraint_of_the_group_goes_only_if_the_vm_then_stays(
         return (MIGRATE,) if is_released and not is_cleared else await simulate(edits)
 
     def intercept():
-        raise CommandFailed("the constraint of the group was to be removed")
+        raise WorkflowFailed("the constraint of the group was to be removed")
 
     backend.before_sending(PROBING, lambda: monkeypatch.setattr(backend, "simulate", move_again))
     backend.before_sending(moved.id, intercept)  # The simulated world does not have it.
@@ -234,3 +241,12 @@ async def test_constraint_of_the_group_goes_only_if_the_vm_then_stays(
         VmferryError, match="was to be removed" if is_the_only_cause else "stays in maintenance"
     ):
         await abort(context)
+
+
+async def test_hold_stays_if_its_end_would_start_the_guest_on_a_split_replica(backend):
+    on_drbd(backend, "web1", split("alpha"))
+    backend.show(partial(with_vm, **STOPPED))
+    backend.predict_also("maintenance", START)
+    release = Release([Hold("web1")])
+    assert isinstance(await examine_release(backend, release), Keep)
+    assert isinstance(await examine_release(backend, replace(release, unchecked=["web1"])), Go)
