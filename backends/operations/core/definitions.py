@@ -31,7 +31,10 @@ def require_output(facts: Facts, domain: str, probe: str) -> str:
     return output.stdout
 
 
+def lacks_file(facts: Facts) -> bool:
+    return facts.outputs.get(_FILE, NO_ANSWER).exit_status == _NO_FILE
+
+
 def read_file(facts: Facts, domain: str) -> str | None:
     """Return the file's content, or `None` if there is no such file. Raises `Refused`."""
-    is_missing = facts.outputs.get(_FILE, NO_ANSWER).exit_status == _NO_FILE
-    return None if is_missing else require_output(facts, domain, _FILE)
+    return None if lacks_file(facts) else require_output(facts, domain, _FILE)

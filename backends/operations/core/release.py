@@ -23,6 +23,7 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.core.bystanders import is_active
 from backends.operations.core.facts import find_moves, require_live, require_newest_data
+from backends.operations.core.overlooked import why_overlooked
 from backends.operations.core.protection import needs_block
 from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
 from backends.operations.core.steps import is_calm
@@ -62,6 +63,8 @@ class Evidence(Struct, frozen=True):
     """Why the nodes object to a move among the actions."""
     start_doubts: tuple[tuple[Action, str], ...] = ()
     """The starts that may not find their newest data, each with the reason."""
+    overlooked: str | None = None
+    """Why the start of the guarded VM may be a second one."""
 
 
 class Go(Struct, frozen=True):
@@ -107,6 +110,8 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     for action in actions:
         if why := why_migration_fails(cluster, action):
             yield f"{action}, and {why}"
+    if guard and evidence.overlooked is not None:
+        yield f"start {guard.vm}, although {evidence.overlooked}"
     if evidence.move_fault is not None:
         yield f"{find_moves(cluster, actions)[0]}, and {evidence.move_fault}"
     for start, doubt in evidence.start_doubts:
@@ -189,6 +194,9 @@ async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> 
     """Add what the nodes say of the moves and starts. A migration may be tried although it is
     likely to fail, if the failure would only block the VM."""
     cluster, actions = backend.cluster, (*evidence.actions, *evidence.diverted)
+    guarded = cluster.vm(release.guard.vm) if release.guard else None
+    if guarded and any(each.revives and each.resource == guarded.id for each in actions):
+        evidence = replace(evidence, overlooked=await why_overlooked(backend, guarded))
     targets = {move.resource: move.target for move in find_moves(cluster, actions)}
     live = {action.resource for action in actions if action.kind is ActionKind.MIGRATE}
     tried = [vm.id for vm in cluster.vms if vm.blocks_on_failure or vm.id not in live]

@@ -4,10 +4,14 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend, probes
 from backends.doctor.checks.guest import syntax
+from backends.model.change import Hold
 from backends.model.findings import ProbeResult
 from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
 from backends.operations import runner
+from backends.operations.core import release
 from backends.operations.core.losses import find_losses
+from backends.operations.core.overlooked import why_overlooked
 
 FILE = "/etc/libvirt/vm/web1.xml"
 RESTART, COLD_MOVE = "restart web1 --yes", "migrate web1 bravo --yes --allow-reboot"
@@ -126,3 +130,26 @@ async def test_a_resource_that_starts_first_may_provide_what_is_missing(site):
         assert not (await find_losses(backend, ["web1"], [bridge, move])).refusal
         site.break_file()
         assert (await find_losses(backend, ["web1"], [bridge, move])).refusal
+
+
+@pytest.mark.parametrize(("lacking", "is_kept"), [("alpha", True), ("bravo", False)])
+async def test_a_guard_stays_while_the_guest_runs_without_its_file(
+    site, monkeypatch, lacking, is_kept
+):
+    """The agent takes such a guest for stopped."""
+    answer_on(monkeypatch, lacking, "definition file", ProbeResult(3))
+    site.guest.host, site.guest.found_on = None, ("alpha",)
+    site.backend.world.state.touch(site.guest)
+
+    async def predict(*_):
+        return (Action(ActionKind.START, "web1", target="alpha"),)
+
+    monkeypatch.setattr(release, "_predict", predict)
+    guard = release.Guard("web1", "bravo", "alpha", must_stay=False)
+    async with site.backend as backend:
+        verdict = await release.examine_release(
+            backend, release.Release([Hold("web1", None)], guard=guard)
+        )
+        assert (FILE in getattr(verdict, "why", "")) == is_kept
+        nameless = replace(backend.cluster.vm("web1"), domain=None)
+        assert bool(await why_overlooked(backend, nameless)) == is_kept
