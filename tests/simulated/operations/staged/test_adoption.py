@@ -5,7 +5,8 @@ from functools import partial
 import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
-from backends.model.cluster import Operation, VMState
+from backends.model import commands
+from backends.model.cluster import NodeState, Operation, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import ProbeResult
 from backends.model.plan import Action, ActionKind
@@ -175,3 +176,33 @@ async def test_release_fails_if_the_guest_is_not_where_it_was(
     backend.before_sending("--refresh", lambda: backend.answers.update(answers))
     with pytest.raises(WorkflowFailed, match=reason):
         await confirm_and_run(proposal)
+
+
+async def test_adoption_is_reverted_if_pacemaker_would_now_move_the_guest(backend, context):
+    proposal = await propose(context)
+    migration = Action(ActionKind.MIGRATE, "wiki", "charlie", "alpha")
+    backend.predict_also(str(commands.release("wiki", None)), migration)
+    with pytest.raises(WorkflowFailed, match="would migrate wiki"):
+        await confirm_and_run(proposal)
+    assert backend.world.state.unmanaged["wiki"].host == "charlie"
+
+
+async def test_guest_is_not_adopted_where_pacemaker_would_not_let_it_run(backend, context):
+    backend.show(partial(with_node, name="charlie", state=NodeState.ONLINE))
+    backend.world.state.hosts["charlie"].standby = True
+    with pytest.raises(Refused, match="would not let wiki run on charlie"):
+        await propose(context)
+
+
+async def test_guest_that_runs_twice_is_not_released(backend, context):
+    backend.world.guest("web1").run_on(["alpha", "bravo"])
+    backend.show(partial(with_vm, nodes=("alpha", "bravo")))
+    with pytest.raises(Refused, match="on alpha and bravo"):
+        await propose_release(context, "web1")
+
+
+async def test_domain_of_another_hypervisor_is_not_released(backend, context):
+    guest = backend.world.guest("web1")
+    guest.parameters = guest.started_with = {**guest.parameters, "hypervisor": "xen:///"}
+    with pytest.raises(Refused, match="only domains of"):
+        await propose_release(context, "web1")

@@ -1,11 +1,12 @@
 """A node is rebooted only if that is known to be harmless at that moment."""
 
+import asyncio
 from functools import partial
 
 import pytest
 
 from backends.model import commands
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, Finding, ProbeResult, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
 from backends.model.reboot import Pause
@@ -16,7 +17,11 @@ from backends.operations.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_rest
-from backends.operations.reboot.readiness import PASSED_WITHIN_S, wait_until_dispensable
+from backends.operations.reboot.readiness import (
+    PASSED_WITHIN_S,
+    examine_after_resync,
+    wait_until_dispensable,
+)
 from support.operations.acts import end_reboot, go_on, rolling_reboot
 from support.operations.scene import place, typed
 from support.operations.states import BLOCKED, NO_LIBVIRT, with_node, with_vm
@@ -196,3 +201,17 @@ async def test_block_that_an_older_release_has_set_stays_on_a_blocked_vm(backend
     backend.show(partial(with_vm, **BLOCKED))
     with pytest.raises(VmferryError, match="would now stop web1"):
         await carry_out(end_reboot, backend, context.journal)
+
+
+async def test_vms_do_not_return_to_a_replica_whose_resync_never_ends(backend):
+    def let_hours_pass(_progress):
+        backend.world.state.now += PASSED_WITHIN_S
+
+    with_one_disk(backend, "web1", "alpha", "Inconsistent")
+    with pytest.raises(Refused, match="still not cleared"):
+        await asyncio.wait_for(examine_after_resync(backend, let_hours_pass), 60)
+
+
+async def test_misspelt_vm_is_not_taken_for_a_decision(backend):
+    with pytest.raises(Unknown):
+        await plan(backend, shut_down=["wbe1"])

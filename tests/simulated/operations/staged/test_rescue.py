@@ -15,6 +15,7 @@ from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from backends.operations.core.release import Go, Keep, Release, examine_release
+from backends.operations.move.clear import propose_clear
 from backends.operations.rescue.hazards import EndangeredCopies
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.recovery import is_protected
@@ -250,3 +251,34 @@ async def test_hold_stays_if_its_end_would_start_the_guest_on_a_split_replica(ba
     release = Release([Hold("web1")])
     assert isinstance(await examine_release(backend, release), Keep)
     assert isinstance(await examine_release(backend, replace(release, unchecked=["web1"])), Go)
+
+
+async def test_guard_that_is_newer_than_the_plan_is_left_to_its_owner(backend, context, copying):
+    proposal = await propose_rescue(context, "web1", RescueMode.GUARD)
+    backend.show(lambda now: with_records(with_vm(now, maintenance=True), hold("web1", "web1")))
+    with pytest.raises(Refused, match="already guarded"):
+        await confirm_and_run(proposal)
+    assert not written(backend)
+
+
+async def test_restart_is_reported_although_the_probe_erases_its_trace(backend, context, copying):
+    def record_a_start():
+        backend.world.guest("web1").history["bravo", "last"] = Operation(
+            "bravo", "start", 99, 0, 0, 1.0
+        )
+
+    backend.before_sending("domjobabort", record_a_start)
+    with pytest.raises(WorkflowFailed, match="web1 was restarted; it is running"):
+        await abort(context)
+
+
+async def test_constraint_is_not_cleared_during_a_copy_that_is_newer_than_the_plan(
+    backend, context
+):
+    typed(backend, *commands.move_together({"web1": "alpha"}).argv)
+    await backend.advance(1)
+    proposal = await propose_clear(context, "web1")
+    backend.show(migrating)
+    with pytest.raises(Refused):
+        await asyncio.wait_for(confirm_and_run(proposal), 10)
+    assert not written(backend)

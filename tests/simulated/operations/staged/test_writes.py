@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from backends.model.change import ChangeKind
-from backends.model.cluster import HypervisorState, LibvirtStatus, VMState
+from backends.model.cluster import HypervisorState, LibvirtStatus, Migration, Phase, VMState
 from backends.model.errors import NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS, Effect, Impact, Start
@@ -14,6 +14,7 @@ from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
+from backends.operations.change.batch import propose_changes
 from backends.operations.change.pins import plan_pins
 from backends.operations.change.plan import predict_change
 from backends.operations.change.proposal import propose_change
@@ -23,11 +24,13 @@ from backends.operations.core.losses import find_losses
 from backends.operations.core.safeguards import can_protect
 from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.steps import Stage
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.start import can_run_together
 from backends.operations.power.shutdown import ShutdownOptions, propose_shutdown
 from backends.operations.unstandby import find_returns, propose_unstandby
-from support.operations.acts import make_change, move, next_start, planned_move
+from support.operations.acts import confirm, make_change, move, next_start, planned_move
 from support.operations.scene import left_behind
 from support.operations.states import (
     MIGRATE,
@@ -279,4 +282,51 @@ async def test_shutdown_asks_for_all_its_permissions_first(backend, context, mon
     monkeypatch.setattr(backend, "require_permission", deny)
     with pytest.raises(NotPermitted):
         await confirm_and_run(proposal)
+    assert not written(backend)
+
+
+async def test_standby_waits_for_a_migration_that_begins_after_its_safeguards(backend, context):
+    proposal = await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)
+    copies = []
+    backend.show(lambda now: replace(now, migrations=(*now.migrations, *copies)))
+    backend.before_sending(
+        "on-fail", lambda: copies.append(Migration("web2", "bravo", "charlie", Phase.COPYING))
+    )
+    evacuating = asyncio.create_task(confirm_and_run(proposal))
+    await asyncio.wait([evacuating], timeout=5)
+    assert not backend.cluster.node("alpha").standby
+    copies.clear()
+    await evacuating
+
+
+async def test_edits_that_belong_together_are_not_sent_singly_if_their_patch_is_denied(
+    backend, context
+):
+    def deny():
+        raise NotPermitted("permission denied")
+
+    backend.before_sending("--patch", deny)
+    with pytest.raises(NotPermitted):
+        await confirm_and_run(await propose_shutdown(context, ShutdownOptions()))
+    assert not written(backend)
+
+
+async def test_stop_of_several_vms_fails_if_one_keeps_running(backend, context):
+    stops = {vm: plan_change(backend.cluster, ChangeKind.STOP, vm) for vm in ("web1", "web2")}
+    proposal = await propose_changes(context, stops)
+    backend.show(partial(with_vm, state=VMState.RUNNING, node="alpha", nodes=("alpha",)))
+    with pytest.raises(WorkflowFailed, match="Pacemaker did nothing"):
+        await confirm_and_run(proposal)
+
+
+async def test_parallel_moves_are_judged_together_again_at_their_write(backend, journal):
+    proposal = await planned_move(backend, ["web1", "web2"], "charlie", journal)
+
+    def add_a_side_effect(progress):
+        if progress.text == "moving web2 to charlie":
+            backend.predict_also("web1", Action(ActionKind.MOVE, "ip", "charlie", "alpha"))
+            backend.world.state.configured()
+
+    with pytest.raises(VmferryError, match="no longer migrate in parallel"):
+        await confirm(proposal, add_a_side_effect)
     assert not written(backend)
