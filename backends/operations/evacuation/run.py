@@ -42,7 +42,8 @@ from backends.operations.evacuation.steps import (
     to_standby,
     wait_for_copies,
 )
-from backends.operations.move.queue import ABORTED, MoveQueue, within
+from backends.operations.move.control import ABORTED
+from backends.operations.move.queue import MoveQueue, within
 
 
 class Evacuation:

@@ -43,8 +43,8 @@ from backends.operations.evacuation.rules import (
     describe_leftovers,
     on_node,
 )
+from backends.operations.move.control import STOPPED
 from backends.operations.move.delays import ASK_EVERY_S, Patience
-from backends.operations.move.queue import STOPPED
 
 IDLE_S = 60.0
 """If Pacemaker does nothing for this long, it will do nothing more."""

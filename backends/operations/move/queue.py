@@ -1,24 +1,18 @@
-"""A queue of moves: the order can change, a few run at once, and a failure stops it."""
+"""Carry out a queue of moves: a few run at once, and a failure stops it."""
 
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
 from functools import partial
 from itertools import takewhile
 
-from backends.aio.latest import Latest
 from backends.aio.race import cancel
-from backends.analysis.moves.batches import at_once, needs_own_batch
-from backends.analysis.moves.footprint import needed_bytes
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
-from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.queue import ItemState, Move, QueueItem
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM, Cluster
 from backends.model.errors import (
     GuestBusy,
     MoveRefused,
@@ -28,11 +22,10 @@ from backends.model.errors import (
     WorkflowFailed,
     join_errors,
 )
-from backends.model.plan import Plan, Verdict
+from backends.model.plan import Plan
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import Safeguards, derive_safeguards
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -41,25 +34,21 @@ from backends.operations.core.steps import (
     note,
     require_vm,
 )
+from backends.operations.move.control import ABORTED, QueueControl
 from backends.operations.move.delays import (
     ASK_EVERY_S,
     Patience,
-    find_restart,
     is_still_busy,
     why_obsolete,
 )
 from backends.operations.move.run import complete_migration
 from backends.operations.move.start import (
-    can_run_together,
     make_intent,
-    require_no_new_ban,
     send_moves,
 )
+from backends.operations.move.waves import Advice, has_room, plan_wave
 from backends.operations.rescue.recovery import blocking_migration
 
-STOPPED = "stopped by the operator"
-ABORTED = "aborted by the operator"
-ABORTING = "is being aborted"
 QUIET = "waits until no other migration is running"
 
 SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
@@ -71,7 +60,7 @@ def within(run: Run) -> SafePath:
     return lambda report: nullcontext(replace(run, report=report))
 
 
-class MoveQueue:
+class MoveQueue(QueueControl):
     """Carries out moves, and plans each again right before it is sent.
 
     VMs move at the same time if the limit allows it, if no failure would restart them, and if the
@@ -81,10 +70,6 @@ class MoveQueue:
 
     A failed move stops the queue. One that is refused does not: a busy guest is tried again after
     the others, and any other VM stays where it is.
-
-    `advised`: adjusts a verdict to the doctor's findings. `run` carries out the moves, and `states`
-    shows their progress. The other methods may be called at any time. Raises `Refused` if a VM is
-    given twice.
     """
 
     def __init__(
@@ -94,100 +79,25 @@ class MoveQueue:
         path: SafePath,
         *,
         limit: int | None = None,
-        advised: Callable[[Verdict], Verdict] | None = None,
+        advised: Advice | None = None,
     ) -> None:
+        super().__init__(backend, moves, limit)
         self._paths = {move.vm: path for move in moves}
-        self._has_ended = False
-        self._backend = backend
         self._advised = advised
         self._report: ProgressCallback = lambda _: None
-        self._changed = asyncio.Event()
         self._error: VmferryError | None = None
         self._proof: asyncio.Task[None] | None = None
         """The closing check of the last wave."""
-        self._aborting: set[str] = set()
-        """VMs whose running moves the operator aborts."""
         self._busy: dict[str, GuestBusy] = {}
         """Why each postponed move waits."""
         self._patience = Patience()
         self._refusals: list[Refused] = []
-        self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
-        self.states: Latest[QueueState] = Latest()
-        self._publish()
-
-    @property
-    def state(self) -> QueueState:
-        return self._state
-
-    @property
-    def takes_more(self) -> bool:
-        return not self._has_ended and self._state.stopped is None
 
     def add(self, moves: Sequence[Move], path: SafePath) -> None:
         """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
-        if not self.takes_more:
-            raise Refused("the queue has ended")
-        new = self._items(moves)
-        names = {item.vm for item in new}
-        for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
-            if item.vm in names:
-                raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
+        self._append(moves)
         self._patience = Patience()
-        self._paths |= dict.fromkeys(names, path)
-        kept = tuple(item for item in self._state.items if item.vm not in names)
-        self._change(replace(self._state, items=(*kept, *new)))
-
-    def _items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
-        cluster, now = self._backend.cluster, time.time()
-        items = tuple(_item(cluster.vm(move.vm), move, now) for move in moves)
-        if len({item.vm for item in items}) < len(items):
-            raise Refused("a VM cannot be moved to two nodes at once", fix="name it once")
-        return items
-
-    def pause(self) -> None:
-        """Begin no more moves for now. Running ones continue."""
-        self._change(replace(self._state, paused=True))
-
-    def resume(self) -> None:
-        """Continue after a pause."""
-        self._change(replace(self._state, paused=False))
-
-    def expect_abort(self, vm: str) -> bool:
-        """The operator aborts the running move of this VM: that does not stop the others.
-
-        They are paused, because nothing may begin before the VM is out of maintenance again; call
-        `resume` then. Returns whether any others wait.
-        """
-        running = {item.vm: item for item in self._state.having(ItemState.RUNNING)}
-        if vm not in running:
-            return False
-        self._aborting.add(vm)
-        self._put(replace(running[vm], text=ABORTING, migration=None))
-        if self._over or self._state.paused:
-            return False
-        self.pause()
-        return True
-
-    def abort_failed(self, vm: str) -> None:
-        """The move of this VM goes on, and is reported again. The others stay paused."""
-        self._aborting.discard(vm)
-
-    def stop(self) -> None:
-        """Begin no more moves at all. Running ones continue to their end."""
-        if not self._state.finished:
-            self._halt(STOPPED)
-
-    def move_up(self, vm: str) -> None:
-        """Let a waiting VM begin before the one that waits above it."""
-        self._change(self._state.with_earlier(vm))
-
-    def set_limit(self, limit: int) -> None:
-        """Set how many VMs may leave or enter a node at once. Running moves are not affected."""
-        self._change(replace(self._state, limit=max(1, limit)))
-
-    def remove(self, vm: str) -> None:
-        """Remove a waiting VM from the queue."""
-        self._change(self._state.without(vm))
+        self._paths |= {move.vm: path for move in moves}
 
     async def run(self, report: ProgressCallback) -> None:
         """Carry out the moves. If this is cancelled, running migrations continue in the cluster.
@@ -223,11 +133,6 @@ class MoveQueue:
         if self._state.having(ItemState.DONE):  # `Refused` would say that nothing has changed.
             raise WorkflowFailed(first.what, fix=first.fix)
         raise first
-
-    @property
-    def _over(self) -> bool:
-        waits = self._state.having(ItemState.QUEUED)
-        return not waits or self._state.stopped is not None
 
     async def _run_waves(self, run: Run, path: SafePath) -> None:
         """Carry out moves until the next one was confirmed separately."""
@@ -317,7 +222,7 @@ class MoveQueue:
                     self._change(self._state.with_none_waiting(self._state.stopped))
                 return
             if plans is None and wave[0].move.waits_for_room:
-                await run.until(partial(_has_room, wave[0]), within_s=MEASURED_WITHIN_S)
+                await run.until(partial(has_room, wave[0]), within_s=MEASURED_WITHIN_S)
             plans = plans or await self._plans(run, wave)
             if going := [plan for plan in plans if self._waits(*plan.vms)]:
                 async with AsyncExitStack() as check:
@@ -331,10 +236,6 @@ class MoveQueue:
                 self._fail_check(error)
             for item in running:
                 self._fail(item.vm, error)
-
-    @property
-    def _is_held_up(self) -> bool:
-        return self._state.paused or self._state.stopped is not None
 
     async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> list[Plan] | None:
         """Returns when the proof has ended. `None` unless there are plans for the present state."""
@@ -368,11 +269,6 @@ class MoveQueue:
         actions = [action for plan in plans for action in plan.verdict.actions]
         moved = [item.vm for item in self._state.having(ItemState.DONE)]
         return ClosingCheck(run, consented, actions, is_interim=True, moved=moved).watching()
-
-    def _waits(self, vm: str) -> bool:
-        """Whether the VM has not been removed from the queue meanwhile."""
-        ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
-        return any(item.vm == vm for item in ahead)
 
     async def _move(self, run: Run, plans: Sequence[Plan]) -> None:
         items = [self._state.item(*plan.vms) for plan in plans]
@@ -416,57 +312,9 @@ class MoveQueue:
         else:
             self._end(intent.vm, ItemState.DONE, "")
 
-    async def _plans(self, run: Run, items: Sequence[QueueItem]) -> list[Plan]:
-        """The plans of the moves that begin now, from the first on. Raises the reason if the first
-        cannot begin."""
-        plans: list[Plan] = []
-        expected = Safeguards()
-        if len(items) > 1:  # Only protected VMs without companions share a write.
-            moved = [item.vm for item in self._state.items]
-            expected = await derive_safeguards(self._backend, run.terms, run.forecasts, moved)
-        for item in items:
-            try:
-                if not self._is_due(item):
-                    continue
-                plan = await self._plan(item)
-                require_no_new_ban(plan.verdict, run.bans)
-            except VmferryError:
-                if plans:
-                    break  # it is tried again when these have arrived
-                raise
-            vm = require_vm(expected.apply_to(run.cluster), item.vm)
-            alone = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
-            alone = alone or item.move.waits_for_room
-            if plans and (alone or plan.keep != plans[0].keep):
-                break
-            plans.append(plan)
-            if alone:
-                break
-        if len(plans) > 1 and not await can_run_together(self._backend, plans):
-            del plans[1:]
-        return plans
-
-    async def _plan(self, item: QueueItem) -> Plan:
-        if restart := find_restart(self._backend.cluster, item.vm):
-            raise restart
-        plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
-        verdict = self._advised(plan.verdict) if self._advised else plan.verdict
-        is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
-        # The job may have ended since the doctor's report. The write asks again.
-        if not is_only_busy or item.move.allows(verdict):
-            plan = replace(plan, verdict=verdict)
-        if not item.move.allows(plan.verdict):
-            reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
-            raise MoveRefused(
-                item.vm,
-                (
-                    f"moving {item.vm} to {item.move.node} is now "
-                    f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
-                    "confirmed"
-                ),
-                fix="check the new plan",
-            )
-        return plan
+    async def _plans(self, run: Run, wave: Sequence[QueueItem]) -> list[Plan]:
+        queued = [item.vm for item in self._state.items]
+        return await plan_wave(run, wave, queued, self._is_due, self._advised)
 
     def _is_due(self, item: QueueItem) -> bool:
         """Return whether the move still applies. If not, skip it."""
@@ -477,15 +325,7 @@ class MoveQueue:
         return why is None
 
     def _on_progress(self, progress: Progress) -> None:
-        """A move also reports about other VMs, such as one that it takes along."""
-        running = {item.vm for item in self._state.having(ItemState.RUNNING)}
-        if progress.vm not in running - self._aborting:
-            self._report(progress)
-            return
-        now = self._state.item(progress.vm)
-        migration = progress.migration or now.migration
-        rate = (migration and migration.rate_bytes_per_s) or now.rate_bytes_per_s
-        self._put(replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate))
+        self._show_progress(progress)
         self._report(progress)
 
     def _fail(self, vm: str, error: VmferryError) -> None:
@@ -497,41 +337,3 @@ class MoveQueue:
             self._end(vm, ItemState.FAILED, str(error))
         self._error = join_errors([self._error, error]) if self._error else error
         self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
-
-    def _halt(self, why: str) -> None:
-        stopped = replace(self._state, stopped=self._state.stopped or why)
-        self._change(stopped.with_none_waiting(why))
-
-    def _end(self, vm: str, state: ItemState, text: str) -> None:
-        ended_at = self._backend.cluster.taken_at
-        item = replace(
-            self._state.item(vm), state=state, text=text, migration=None, ended_at=ended_at
-        )
-        self._put(item)
-
-    def _put(self, item: QueueItem) -> None:
-        self._state = self._state.with_item(item)
-        self._publish()
-
-    def _change(self, state: QueueState) -> None:
-        self._state = state
-        self._publish()
-        self._changed.set()
-
-    def _publish(self) -> None:
-        going = [item for item in self._state.items if item.vm not in self._aborting]
-        self._state = replace(self._state, eta_s=eta_s(going, self._state.limit))
-        self.states.publish(self._state)
-
-
-def _has_room(item: QueueItem, cluster: Cluster) -> bool:
-    node, vm = cluster.node(item.move.node), cluster.vm(item.vm)
-    if node is None or vm is None:
-        return True  # There is nothing to wait for: the move will be refused.
-    return (free_memory_bytes(node) or 0) >= (needed_bytes(vm) or 0)
-
-
-def _item(vm: VM | None, move: Move, now: float) -> QueueItem:
-    if vm is None:  # It was deleted while the plan was open, and is skipped in its turn.
-        return QueueItem(move, None, queued_at=now)
-    return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes, queued_at=now)

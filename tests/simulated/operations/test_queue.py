@@ -18,7 +18,8 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.queue import ABORTING, STOPPED, MoveQueue
+from backends.operations.move.control import ABORTING, STOPPED
+from backends.operations.move.queue import MoveQueue
 from support.operations.acts import enqueue, move, next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.waiting import until
