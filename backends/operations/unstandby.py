@@ -6,8 +6,11 @@ import shlex
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 
+from msgspec import Struct
+
 from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
+from backends.analysis.constraints import deliberate_bans
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.moves.placement import NO_PAGES, Demand, group_vms, place
 from backends.analysis.preconditions import ending_standby, standby_unended
@@ -19,7 +22,7 @@ from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.overview import Fate, Row
-from backends.model.plan import Action, Command, Verdict
+from backends.model.plan import Action, Command, Verdict, VerdictKind
 from backends.model.text import some_of
 from backends.operations.core.completion import advise, complete, with_report
 from backends.operations.core.marks import why_reserved
@@ -45,6 +48,18 @@ from backends.operations.move.proposal import MoveOptions, MoveProposal, propose
 from backends.operations.move.targets import preview_targets, reject_moves, why_harmful
 
 NOTICED_WITHIN_S = 30.0
+
+
+class NothingReturns(Refused):
+    """The VMs that are still away stay there for ordinary reasons, and not because of a fault."""
+
+
+class _Returns(Struct, frozen=True):
+    verdicts: dict[str, Verdict]
+    """Of the VMs that go back."""
+    staying: dict[str, str]
+    """Why each of the others stays."""
+    has_faults: bool
 
 
 async def propose_unstandby(context: Context, node: str) -> Proposal[tuple[str, ...]]:
@@ -193,13 +208,10 @@ async def find_returns(context: Context, node: str, also: Iterable[str] = ()) ->
     """Return the verdicts of those of `vms_away` that can migrate back live, and fit together."""
     if not vms_away(context, node, also):
         return {}
-    return (await _plan_returns(await with_report(context), node, also))[0]
+    return (await _plan_returns(await with_report(context), node, also)).verdicts
 
 
-async def _plan_returns(
-    context: Context, node: str, also: Iterable[str]
-) -> tuple[dict[str, Verdict], dict[str, str]]:
-    """Return the verdicts of the VMs that go back, and why each of the others stays."""
+async def _plan_returns(context: Context, node: str, also: Iterable[str]) -> _Returns:
     backend, cluster = context.backend, context.backend.cluster
     verdicts = await preview_targets(backend, dict.fromkeys(vms_away(context, node, also), node))
     staying = {
@@ -222,16 +234,29 @@ async def _plan_returns(
     staying |= {vm: f"{node} has no memory left for it" for vm in going if vm in misfits}
     targets = {vm: node for vm in going if vm not in staying}
     staying |= await reject_moves(backend, targets, partial(why_harmful, cluster))
-    return {vm: each for vm, each in verdicts.items() if vm not in staying}, staying
+    returning = {vm: each for vm, each in verdicts.items() if vm not in staying}
+    has_faults = any(_is_kept_by_fault(context, vm, each) for vm, each in verdicts.items())
+    return _Returns(returning, staying, has_faults)
+
+
+def _is_kept_by_fault(context: Context, name: str, verdict: Verdict) -> bool:
+    """Return whether something keeps the VM away besides its configuration or a lack of memory."""
+    vm = require_vm(context.backend.cluster, name)
+    if verdict.node in deliberate_bans(vm) or vm.live_migration.possible is False:
+        return False
+    advised = advise(context, verdict)
+    return advised.kind is VerdictKind.REFUSED or bool(advised.expected_failures)
 
 
 async def propose_return(context: Context, node: str, also: Sequence[str] = ()) -> MoveProposal:
     """Propose to move the node's former VMs back. Raises `Refused` if none can return."""
     context = await with_report(context, awaits_jobs=True)
-    verdicts, staying = await _plan_returns(context, node, also)
+    returns = await _plan_returns(context, node, also)
+    verdicts, staying = returns.verdicts, returns.staying
     if not verdicts:
-        why = next((f". {vm} stays: {why}" for vm, why in staying.items()), "")
-        raise Refused(f"no VM can move back to {node} any more{why}")
+        why = next((f". {vm} stays ({why})" for vm, why in staying.items()), "")
+        error = Refused if returns.has_faults else NothingReturns
+        raise error(f"no VM can move back to {node} any more{why}")
     cluster = context.backend.cluster
     rows = [
         Row(vm, Fate.STAYS, require_vm(cluster, vm).node, why=why) for vm, why in staying.items()

@@ -6,17 +6,16 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
-from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.moves.queue import ItemState, Move, confirmed
 from backends.analysis.moves.verdict import how_to_keep, make_plan
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import Cluster, VMState
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Plan, Verdict, VerdictKind
@@ -30,6 +29,7 @@ from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import Stage, require_vm
 from backends.operations.core.turns import find_tied
+from backends.operations.move.in_place import InPlace, set_in_place
 from backends.operations.move.queue import MoveQueue, within
 from backends.operations.move.run import complete_migration
 
@@ -47,6 +47,7 @@ class MoveOptions(Struct, frozen=True):
     """The VMs that need memory which earlier moves free."""
     are_optional: bool = False
     """Whether vmferry has chosen the VMs, so that one which a colleague takes away is no loss."""
+    in_place: InPlace = field(default_factory=InPlace)
 
     def keeps(self, vm: str) -> bool:
         return self.keep and (vm in self.only or not self.only)
@@ -64,18 +65,6 @@ async def propose_move(
     """Raises what `Backend.plan` raises."""
     plan = await context.backend.plan(vms, node, keep=options.keep)
     return await propose_moves(context, move_title(vms, node), [plan.verdict], options)
-
-
-def has_arrived(cluster: Cluster, name: str, node: str, options: MoveOptions) -> bool:
-    """Return whether the VM is as this move would leave it."""
-    vm = cluster.vm(name)
-    if vm is None or cluster.stale_pacemaker() or vm.nodes != (node,) or vm.found_on:
-        return False
-    if vm.state not in (VMState.RUNNING, VMState.PAUSED) or cluster.migration(name):
-        return False
-    if options.keeps(name) and not is_preferred_on(vm, node):
-        return False
-    return vm.blocks_on_failure or not options.protect
 
 
 def move_title(vms: Sequence[str], node: str) -> str:
@@ -196,6 +185,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
         return replace(draft, refusal="; ".join(refused[0].reasons))
     protected = tuple(targets) if options.protect else ()
     first = protections(vms) if options.protect else ()
+    first = (*first, *options.in_place.list_commands(cluster))
     rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
     expected = expect_protection(context, targets, permanent=options.protect)
     alone = {*rebooted, *tied, *options.waiting}
@@ -209,6 +199,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     return replace(
         draft,
         commands=(*first, *sent),
+        effects=(*draft.effects, *options.in_place.describe(cluster)),
         protected=protected,
         audited=PlannedMoves(targets, sent),
         warnings=(
@@ -270,6 +261,7 @@ def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[s
 
 async def _run(proposal: MoveProposal, run: Run) -> None:
     context = replace(proposal.context, report=proposal.context.report or proposal.facts.report)
+    await set_in_place(run, proposal.plan.in_place)
     moves = moves_of(proposal)
     queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))
     await queue.run(run.report)

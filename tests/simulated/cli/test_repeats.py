@@ -49,6 +49,7 @@ STATES = {
     "move web1 web2 bravo": (),
     "migrate web1 bravo": (),
     "migrate web1 bravo --keep --protect": (),
+    "migrate web1 alpha --keep --protect": (),
     "abort web1": (copy_for_ever,),
     "start web1": ("stop web1",),
     "start web1,web2": ("stop web1",),
@@ -162,3 +163,30 @@ def test_a_command_can_be_repeated_after_an_interruption(vmferry, line, sent):
 def test_a_ban_that_expires_does_not_count_as_a_permanent_one(vmferry):
     site = Site(vmferry, ["ban web1 bravo --for 2h"])
     assert "nothing to do" not in site.type("ban web1 bravo").err
+
+
+@pytest.mark.parametrize(("option", "after"), [("--dry-run", []), ("--yes", ["done"])])
+def test_a_move_with_nothing_to_do_still_prints_the_plan_of_its_preview(vmferry, option, after):
+    def run(*words):
+        return vmferry(*words, "web1", "alpha", "--json", on=SimulatedBackend(3, 4, 1, 10, "calm"))
+
+    ended = run("migrate", option)
+    plan, *rest = map(json.loads, ended.out.splitlines())
+    assert plan == {"event": "plan", **json.loads(run("preview").out)}
+    assert (ended.code, [each["event"] for each in rest]) == (0, after)
+
+
+@pytest.mark.parametrize("vms", ["web1", "web1 web2"])
+def test_a_vm_that_is_already_there_gets_its_preference_and_protection(vmferry, vms):
+    world = Site(vmferry, [f"move {vms} alpha --keep --protect"]).world
+    for guest in map(world.guest, vms.split()):
+        assert (guest.host, guest.on_fail, guest.boots) == ("alpha", "block", 1)
+        assert [each.node for each in world.state.constraints if each.vm == guest.id] == ["alpha"]
+
+
+@pytest.mark.parametrize(("obstacle", "code"), [(forbid_migration, 0), ("maintenance web1", 4)])
+def test_a_failback_has_nothing_to_do_if_the_rest_is_meant_to_stay(vmferry, obstacle, code):
+    site = Site(vmferry, ["evacuate alpha", "unstandby alpha", obstacle])
+    site.type("failback alpha")
+    again = site.type("failback alpha")
+    assert again.code == code and "web1 stays" in again.err and not site.writer.sent

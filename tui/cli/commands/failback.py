@@ -11,7 +11,7 @@ from backends.analysis.states import node_state_text
 from backends.model.cluster import NodeState
 from backends.model.errors import Refused
 from backends.operations.core.steps import require_node
-from backends.operations.unstandby import find_displaced, propose_return, vms_away
+from backends.operations.unstandby import NothingReturns, find_displaced, propose_return, vms_away
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
@@ -54,6 +54,10 @@ async def _failback(node: str, cli: Invocation) -> None:
     if not vms:
         cli.report_needless(subject, f"the records show no former VM of {node} on another node")
         return
-    proposal = await propose_return(cli.context, node, vms)
+    try:
+        proposal = await propose_return(cli.context, node, vms)
+    except NothingReturns as reason:  # A successful failback leaves the same VMs away.
+        cli.report_needless(subject, reason.what)
+        return
     document = {"node": node, **actions_document(proposal)}
     await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)

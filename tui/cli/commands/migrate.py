@@ -9,18 +9,20 @@ import click
 
 from backends.guest import identify_vm
 from backends.model.errors import Unknown
+from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.steps import (
     Progress,
     Stage,
 )
-from backends.operations.move.proposal import MoveOptions, has_arrived, propose_move
+from backends.operations.move.in_place import InPlace, propose_in_place, rests_on
+from backends.operations.move.proposal import MoveOptions, propose_move
 from tui.cli.completion import names_of
-from tui.cli.formats.proposal import move_document
+from tui.cli.formats.proposal import actions_document, move_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
-from tui.cli.runner.subject import node_subject, vm_subject
+from tui.cli.runner.subject import Subject, node_subject, vm_subject
 from tui.cli.session import Session
 
 PROTECT = click.option(
@@ -69,15 +71,37 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
     if vms[1:]:
         subject, left_behind = node_subject(backend, node, vms), partial(_left_of_queue, node)
-    there = [vm for vm in vms if has_arrived(backend.cluster, vm, node, options)]
-    already = f"{all_of(there)} {'are' if there[1:] else 'is'} already on {node}"
-    if there == vms:
-        cli.report_needless(subject, already)
+    there = tuple(vm for vm in vms if rests_on(backend.cluster, vm, node))
+    in_place = InPlace(there, node, keep=options.keep, protect=options.protect)
+    moving = [vm for vm in vms if vm not in there]
+    if not moving:
+        await _stay(cli, in_place, subject)
         return
     if there:
-        cli.printer.print_text(already)
-    proposal = await propose_move(cli.context, [vm for vm in vms if vm not in there], node, options)
+        cli.printer.print_text(_describe_place(in_place))
+    proposal = await propose_move(cli.context, moving, node, replace(options, in_place=in_place))
     await cli.offer(proposal, move_document(proposal), subject, left_behind=left_behind)
+
+
+async def _stay(cli: Invocation, in_place: InPlace, subject: Subject) -> None:
+    """Finish a move whose VMs are all there. Scripts still get its plan, as `preview` has it."""
+    document = move_document(await propose_move(cli.context, in_place.vms, in_place.node))
+    already = _describe_place(in_place)
+    if in_place.list_commands(cli.backend.cluster):
+        cli.printer.print_text(already)
+        proposal = await propose_in_place(cli.context, in_place)
+        await cli.offer(proposal, document | actions_document(proposal), subject)
+        return
+    cli.printer.print_json("plan", document)
+    if cli.given.dry_run:  # Its plan is its last line.
+        cli.printer.print_text(f"{already}: nothing to do")
+    else:
+        cli.report_needless(subject, already)
+
+
+def _describe_place(in_place: InPlace) -> str:
+    verb = "is" if len(in_place.vms) == 1 else "are"
+    return f"{all_of(in_place.vms)} {verb} already on {in_place.node}"
 
 
 def _left_of_queue(node: str, _last: Progress) -> str:
