@@ -24,6 +24,7 @@ from backends.operations.core.steps import (
     Progress,
     Stage,
     is_calm,
+    note,
     require_node,
     require_vm,
     settled,
@@ -49,8 +50,8 @@ def blocking_migration(vm: VM) -> Operation | None:
 
 
 async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
-    """Hand the blocked VM back to Pacemaker. Returns the error that tells the operator of the
-    failure, and of what has become of the guest. `run`: with the entry that has moved it."""
+    """Hand the blocked VM back to Pacemaker. Returns the error for the operator, which has the
+    state of the guest, then one cause. `run`: with the entry that has moved it."""
     backend, run = run.backend, run.about(vm.id).allowing(())
     reason = f" ({cite(failed.exit_reason, vm.id)})" if failed.exit_reason else ""
     what = f"the migration of {vm.id} to {failed.target} failed{reason}"
@@ -63,18 +64,21 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         is_last = progress.stage is Stage.DONE
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
-    died, held = await has_died(backend, vm), ""
+    died = await has_died(backend, vm)
+    is_anchored = False
 
     async def hand_back() -> None:
-        nonlocal held
+        nonlocal is_anchored
         now = require_vm(backend.cluster, vm.id)
-        may_leave = not (died or held) and runs_on_after_failure(now) == failed.node
+        may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
         if may_leave and (anchor := await _choose_anchor(run, now, failed.node)):
             run.say(
                 Stage.CLEARING, f"to keep {vm.id} on {failed.node}, vmferry will {anchor.purpose}"
             )
             await run.change(anchor, Stage.CLEARING)
-            held = f"; to keep it on {failed.node}, vmferry had to {anchor.purpose}"
+            is_anchored = True
+            kept = f"to keep {vm.id} on {failed.node}, vmferry had to {anchor.purpose}"
+            run.report(note(vm.id, kept))
             await settled(backend, [each.id for each in backend.cluster.vms])
         await rescue(replace(run, report=report_step), vm.id, RescueMode.RECOVER, unasked=True)
 
@@ -89,17 +93,15 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(
-                f"{what}, and {vm.id} stays blocked: {error.text}{held}",
+                f"{vm.id} stays blocked after its migration failed; {error.text}",
                 fix=f"fix the cause, then `vmferry abort {vm.id}` recovers it",
             )
-        lost = ", and its guest has died" if died else ""
-        return WorkflowFailed(f"{what}{lost}: {error.text}{held}", fix=error.fix or why)
+        if died:
+            what = f"{what}, and its guest has died"
+        return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why)
     if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
-        return WorkflowFailed(f"{what}, and so did the next migration{held}", fix=why)
-    return WorkflowFailed(
-        f"{what}. Its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
-        fix=why,
-    )
+        return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
+    return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
 
 
 async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:

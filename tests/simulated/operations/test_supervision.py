@@ -201,7 +201,10 @@ async def test_recovery_reverts_own_change_that_forces_the_vm_away(scene, cause)
     else:
         proposal = await propose_evacuation(context, SOURCE, EvacuationWay.STANDBY)
     scene.guest.fails_next = "migrate_to"
-    assert "to keep it on alpha" in str(await failure_of(confirm_and_run(proposal)))
+    reports = []
+    error = await failure_of(confirm(proposal, reports.append))
+    assert f"{VM} keeps running on alpha; the migration of" in error.what
+    assert any(each.is_note and f"to keep {VM} on alpha" in each.text for each in reports)
     await scene.check(SOURCE)
 
 
