@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from backends.model.cluster import LOST, VM, Cluster, Failure
 from backends.model.plan import Action
+from backends.model.replace import replace
 
 AFTERMATH_S = 300.0
 """A guest that ends this soon after its migration may have been damaged by it."""
@@ -23,6 +24,17 @@ _NOT_RUNNING = 7
 class Cause(Struct, frozen=True):
     text: str
     is_unrelated: bool = False
+    is_tentative: bool = False
+    """Whether the guest may survive it, so that a later cause takes its place."""
+
+
+class Guest(Struct, frozen=True):
+    """What earlier states have shown of a guest."""
+
+    vm: str
+    has_migrated: bool
+    """Whether it did so within `AFTERMATH_S`."""
+    occupied_bytes: int
 
 
 class Scope(Struct, frozen=True):
@@ -36,53 +48,59 @@ class Scope(Struct, frozen=True):
 
 def find_scope(cluster: Cluster, actions: Iterable[Action], subject: str) -> Scope:
     """Return the scope of an operation. `subject`: the VM or node that it is about, if any."""
-    resources = {subject}
-    nodes: set[str] = set()
-    services: set[tuple[str, str]] = set()
-    if (vm := cluster.vm(subject)) is not None:
-        nodes.update(vm.nodes)
-    elif cluster.node(subject) is not None:
-        nodes.add(subject)
-        resources.update(each.id for each in cluster.vms if each.node == subject)
-    harmless = {each.id for each in cluster.resources if each.is_fence_device}
-    harmless.update(each.id for each in cluster.vms)
-    for action in actions:
-        ends = {node for node in (action.source, action.target) if node}
-        resources.add(action.primitive)
-        nodes |= ends
-        if action.source and action.primitive not in harmless:
-            services.add((action.primitive, action.source))
-    if not nodes and vm is None:  # Nothing says where it acts, so that may be anywhere.
-        nodes = {node.name for node in cluster.nodes}
-    return Scope(frozenset(resources), frozenset(nodes), frozenset(services))
+    names, nodes = [subject], []
+    if cluster.vm(subject) is None and cluster.node(subject) is not None:
+        nodes.append(subject)
+        names += (each.id for each in cluster.vms if each.node == subject)
+    scope = Scope(frozenset(names), frozenset(nodes), frozenset())
+    scope = widen_scope(scope, cluster, [subject], actions)
+    if scope.nodes or cluster.vm(subject) is not None:
+        return scope
+    # Nothing says where it acts, so that may be anywhere.
+    return replace(scope, nodes=frozenset(node.name for node in cluster.nodes))
 
 
-def widen_scope(scope: Scope, cluster: Cluster, names: Iterable[str]) -> Scope:
-    """Add resources that the operation has come to touch, and the nodes of their VMs."""
-    resources, nodes = {*scope.resources}, {*scope.nodes}
+def widen_scope(
+    scope: Scope, cluster: Cluster, names: Iterable[str], actions: Iterable[Action]
+) -> Scope:
+    """Add edited resources and caused actions to a scope, with their nodes."""
+    resources, nodes, services = {*scope.resources}, {*scope.nodes}, {*scope.services}
     for name in names:
         resources.add(name)
         if (vm := cluster.vm(name)) is not None:
             nodes.update(vm.nodes)
-    return Scope(frozenset(resources), frozenset(nodes), scope.services)
+    harmless = {each.id for each in cluster.resources if each.is_fence_device}
+    harmless.update(each.id for each in cluster.vms)
+    for action in actions:
+        resources.add(action.primitive)
+        nodes.update(node for node in (action.source, action.target) if node)
+        if action.source and action.primitive not in harmless:
+            services.add((action.primitive, action.source))
+    return Scope(frozenset(resources), frozenset(nodes), frozenset(services))
 
 
 def find_cause(
-    scope: Scope, previous: Cluster, cluster: Cluster, before: VM, *, has_migrated: bool
+    scope: Scope, previous: Cluster, cluster: Cluster, before: VM, guest: Guest
 ) -> Cause | None:
-    """Return what two successive states prove of why a guest ends. `before`: its VM in the first.
-    `has_migrated`: whether it did so within `AFTERMATH_S`."""
+    """Return what two successive states prove of why a guest ends. `before`: in the first."""
     vm = cluster.vm(before.id)
     if is_lost(cluster, before.node):
         return Cause(f"its node {before.node} was lost or fenced", before.node not in scope.nodes)
     for failure in cluster.failures:
         if failure.resource == before.id and failure not in previous.failures:
-            return _judge_failure(scope, cluster, failure, has_migrated=has_migrated)
+            return _judge_failure(scope, cluster, failure, guest)
     if vm is None or vm.orphan:
         return Cause("somebody else has deleted its resource", is_unrelated=True)
     if vm.is_disabled and not before.is_disabled:
         return Cause("somebody else has changed its target-role", is_unrelated=True)
-    if vm.id in scope.resources or vm.live_migration.possible is not False:
+    if vm.id in scope.resources:
+        return None  # Any other change may be the operation's own.
+    if vm.settings.parameters_checksum != before.settings.parameters_checksum:
+        # Pacemaker reloads some parameters without a restart.
+        return Cause(
+            "somebody else has changed its parameters", is_unrelated=True, is_tentative=True
+        )
+    if vm.live_migration.possible is not False:
         return None  # A write during a colleague's live migration can restart the guest.
     if set(vm.constraints) - set(before.constraints):
         return Cause("somebody else has moved it", is_unrelated=True)
@@ -94,20 +112,23 @@ def find_cause(
     return None
 
 
-def _judge_failure(
-    scope: Scope, cluster: Cluster, failure: Failure, *, has_migrated: bool
-) -> Cause:
+def _judge_failure(scope: Scope, cluster: Cluster, failure: Failure, guest: Guest) -> Cause:
     is_elsewhere = failure.resource not in scope.resources and failure.node not in scope.nodes
     if failure.task != "monitor":
         return Cause(f"its {failure.task} failed on {failure.node}", is_elsewhere)
     text = f"its monitor found it failed on {failure.node}"
-    if failure.rc != _NOT_RUNNING or has_migrated:
+    if not has_found_no_guest(failure) or guest.has_migrated:
         return Cause(text, is_elsewhere)  # The load of a migration can make a monitor time out.
-    return Cause(text, not may_kill_guests(scope, cluster, failure.node))
+    return Cause(text, not may_have_killed(scope, cluster, failure.node, guest))
 
 
-def may_kill_guests(scope: Scope, cluster: Cluster, name: str) -> bool:
-    """Return whether the operation may take storage or memory from the guests of this node."""
+def has_found_no_guest(failure: Failure) -> bool:
+    """Return whether the failure is the one that follows a shutdown from within the guest."""
+    return failure.task == "monitor" and failure.rc == _NOT_RUNNING
+
+
+def may_have_killed(scope: Scope, cluster: Cluster, name: str, guest: Guest) -> bool:
+    """Return whether the operation may have taken storage or memory from a guest on this node."""
     if name not in scope.nodes:
         return False
     if not all(_serves(cluster, each, name) for each, node in scope.services if node == name):
@@ -115,9 +136,14 @@ def may_kill_guests(scope: Scope, cluster: Cluster, name: str) -> bool:
     node = cluster.node(name)
     if node is None or node.memory_bytes is None or node.memory_used_bytes is None:
         return True
-    # A killed guest has given its memory back, so count what the guests were promised too.
-    promised_bytes = sum(vm.memory_bytes or 0 for vm in cluster.vms if name in vm.nodes)
-    return max(node.memory_used_bytes, promised_bytes) > _FULL * node.memory_bytes
+    full_bytes = _FULL * node.memory_bytes
+    if node.memory_used_bytes > full_bytes:
+        return True
+    # A killed guest has given its memory back. But the measurement may be older than its end, so
+    # the others count for no more than they were promised.
+    others = (vm for vm in cluster.vms if name in vm.nodes and vm.id != guest.vm)
+    promised_bytes = sum(vm.memory_bytes or 0 for vm in others)
+    return min(node.memory_used_bytes, promised_bytes) + guest.occupied_bytes > full_bytes
 
 
 def _serves(cluster: Cluster, name: str, node: str) -> bool:

@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from backends.analysis.blame import AFTERMATH_S, Cause, Scope, find_cause, is_lost, may_kill_guests
+from backends.analysis.blame import (
+    AFTERMATH_S,
+    Cause,
+    Guest,
+    Scope,
+    find_cause,
+    is_lost,
+    may_have_killed,
+)
+from backends.analysis.moves.footprint import occupied_bytes
 from backends.analysis.op_history import calls, failed_migration, places, was_started
 from backends.analysis.states import standing_text
 from backends.model.cluster import LOST, VM, Cluster, Failure, VMState
@@ -39,10 +48,16 @@ class GuestLedger:
         self._restarted: set[str] = set()
         self._causes: dict[str, Cause] = {}
         self._migrated_at = dict.fromkeys(moved, cluster.taken_at)
+        self._occupied_bytes: dict[str, int] = {}
         self._past_notes: dict[str, str] = {}
         for vm in self.guests.values():
             if vm.is_disabled and vm.managed and not vm.maintenance:
                 self._causes[vm.id] = Cause("it had been disabled before", is_unrelated=True)
+
+    def inherit_causes(self, outer: GuestLedger) -> None:
+        """Take over what an earlier ledger knows. An edit restarts its VM only later."""
+        for name in filter(outer._is_excused, self.guests):
+            self._causes.setdefault(name, outer._causes[name])
 
     def take(self, cluster: Cluster) -> None:
         previous, self._last = self._last, cluster
@@ -57,11 +72,9 @@ class GuestLedger:
         vm = cluster.vm(name)
         if vm is not None and vm.node and before.node not in (None, vm.node):
             self._migrated_at[name] = cluster.taken_at  # It may fit between two states.
-        was_harmed = name in self._restarted or before.state is VMState.STOPPED
-        has_migrated = self._has_migrated(name)
-        cause = find_cause(self.scope, previous, cluster, before, has_migrated=has_migrated)
-        if cause is not None and not (was_harmed and cause.is_unrelated):
-            self._causes.setdefault(name, cause)  # What comes later does not excuse it.
+        if before.state in _UP and (size_bytes := occupied_bytes(before)):
+            self._occupied_bytes[name] = size_bytes
+        self._update_cause(previous, before)
         if vm is None:
             return
         if vm.history != before.history and was_started(calls(self.guests[name]), vm):
@@ -72,6 +85,16 @@ class GuestLedger:
         if name in self._restarted or before.is_disabled or begins_migration:
             self._start_afresh(vm)
 
+    def _update_cause(self, previous: Cluster, before: VM) -> None:
+        name = before.id
+        was_harmed = name in self._restarted or before.state is VMState.STOPPED
+        cause = find_cause(self.scope, previous, self._last, before, self._recall(name))
+        if cause is None or (was_harmed and cause.is_unrelated):
+            return  # What comes later does not excuse it.
+        known = self._causes.get(name)
+        if known is None or (known.is_tentative and not was_harmed):
+            self._causes[name] = cause
+
     def _start_afresh(self, vm: VM) -> None:
         """Close an unrelated event, so that it does not excuse the next harm to this guest."""
         if note := self.notes().get(vm.id):
@@ -79,6 +102,9 @@ class GuestLedger:
         self.guests[vm.id] = vm
         self._restarted.discard(vm.id)
         del self._causes[vm.id]
+
+    def _recall(self, name: str) -> Guest:
+        return Guest(name, self._has_migrated(name), self._occupied_bytes.get(name, 0))
 
     def _has_migrated(self, name: str) -> bool:
         at = self._migrated_at.get(name)
@@ -145,7 +171,7 @@ class GuestLedger:
     def _has_ended_itself(self, vm: VM) -> bool:
         if not vm.missing or vm.id == self._subject or self._has_migrated(vm.id):
             return False
-        return not may_kill_guests(self.scope, self._last, vm.node or "")
+        return not may_have_killed(self.scope, self._last, vm.node or "", self._recall(vm.id))
 
     def _fate(self, name: str) -> str | None:
         vm = self._last.vm(name)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import zlib
+from collections.abc import Mapping
+
 from msgspec import Struct
 
 Options = tuple[tuple[str, str], ...]
@@ -43,8 +46,14 @@ class VMSettings(Struct, frozen=True):
     """Whether it has a `failure-timeout`, which also ends a block."""
     blocks_for_now: bool = False
     """Whether its `on-fail=block` is only that of an operation of vmferry."""
+    parameters_checksum: int = 0
+    """Changes with the parameters of the resource, but not with those of its operations."""
 
     @property
     def options_of_virsh(self) -> str:
         """Also those that cannot be overridden."""
         return self.migrate_options or dict(self.route).get("migrate_options", "")
+
+
+def checksum_of(parameters: Mapping[str, str]) -> int:
+    return zlib.crc32(ascii(sorted(parameters.items())).encode())

@@ -84,7 +84,7 @@ def _is_disabled(state: State, *names: str | None) -> bool:
 
 def has_to_stop(state: State, guest: Guest) -> bool:
     """Whether the target role of the VM, or of something that it needs, keeps it stopped."""
-    if guest.target_role == "Stopped":
+    if (guest.target_role or "").casefold() == "stopped":
         return True
     return bool(state.meta) and _is_disabled(state, guest.group, *guest.companions, *guest.needs)
 

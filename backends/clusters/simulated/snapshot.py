@@ -45,7 +45,7 @@ from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.shutdown import SHUTDOWN, Shutdown, parse_shutdown
-from backends.model.vm_settings import Options, VMSettings
+from backends.model.vm_settings import Options, VMSettings, checksum_of
 from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
@@ -290,6 +290,7 @@ def vm_of(state: State, guest: Guest) -> VM:
             None if guest.tuning else guest.sent_parameters.get("migrate_options", ""),
             any(s.name == "on-fail" for r in _records(state, guest.id) for s in r.settings),
             () if guest.is_probed else tuple(state.hosts),
+            checksum_of(guest.parameters),
         ),
         found_on=tuple(n for n in guest.found_on if state.hosts[n].libvirt_down is None),
         history=tuple(guest.history.values()),
@@ -314,6 +315,7 @@ def _settings(
     options: str | None,
     blocks_for_now: bool,
     unprobed_nodes: tuple[str, ...],
+    parameters_checksum: int,
 ) -> VMSettings:
     return VMSettings(
         migrate_to=migrate_to,
@@ -322,6 +324,7 @@ def _settings(
         migrate_options=options,
         blocks_for_now=blocks_for_now,
         unprobed_nodes=unprobed_nodes,
+        parameters_checksum=parameters_checksum,
     )
 
 

@@ -62,6 +62,11 @@ class ClosingCheck:
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
         self._is_settled = False
+        if not is_interim:
+            self._supervisor.ledger = self._ledger
+        elif (outer := self._supervisor.ledger) is not None:
+            outer.take(backend.cluster)
+            self._ledger.inherit_causes(outer)
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
@@ -90,10 +95,12 @@ class ClosingCheck:
             raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
 
     def _observe(self, cluster: Cluster) -> None:
-        """Take a state. The writes may have migrated or held more VMs than the plan knew."""
+        """Take a state. The writes may have edited, moved or held more than the plan knew."""
         safeguards = self._supervisor.safeguards.vms
         touched = [name for each in safeguards for name in (each.vm, *each.dependents)]
-        self._ledger.scope = widen_scope(self._ledger.scope, cluster, touched)
+        touched += self._supervisor.edited
+        caused = self._supervisor.caused
+        self._ledger.scope = widen_scope(self._ledger.scope, cluster, touched, caused)
         self._ledger.take(cluster)
 
     async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
@@ -163,7 +170,7 @@ class ClosingCheck:
         cluster = self._backend.cluster
         if silence := cluster.stale_pacemaker():
             raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
-        self._ledger.take(cluster)
+        self._observe(cluster)
         busy = (*cluster.busy_resources, *(each.vm for each in cluster.migrations))
         return self._awaited((*busy, *self._ledger.missing().difference(self._consented)))
 
@@ -184,7 +191,7 @@ class ClosingCheck:
     async def _judge_guests(self) -> dict[str, str]:
         """Report what is unrelated, and return the harm that the operation may have caused."""
         ledger = self._ledger
-        ledger.take(self._backend.cluster)
+        self._observe(self._backend.cluster)
         if not ledger.surprises(self._consented) and ledger.notes().keys() <= {*self._consented}:
             return {}
         consented = {*self._consented, *self._consented_elsewhere()}

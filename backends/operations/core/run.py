@@ -21,6 +21,7 @@ from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
+from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal
 from backends.model import commands as build
@@ -94,6 +95,13 @@ TakenBack = Callable[[Cluster], Iterable[Record]]
 
 class Supervision(Protocol):
     """What the parts of an operation may ask of the loop that watches its migrations."""
+
+    edited: set[str]
+    """The resources that the operation's writes have named."""
+    caused: set[Action]
+    """What the scheduler has foreseen for those writes."""
+    ledger: GuestLedger | None
+    """That of the operation's own closing check."""
 
     @property
     def safeguards(self) -> Safeguards:
@@ -268,7 +276,7 @@ class Run(Sender, frozen=True, kw_only=True):
                 if wanted:
                     await self.backend.catch_up()  # a migration begins without a new epoch
                 spent = drop_needed(self.cluster, spent, actions)
-                self._supervise(actions, safeguards)
+                self._supervise(wanted, actions, safeguards)
                 if await self._commit(
                     baseline, is_valid, wanted, guards, self.safeguards, spent, stage
                 ):
@@ -286,8 +294,12 @@ class Run(Sender, frozen=True, kw_only=True):
         moved = self.safeguards.moved | moved_by(wanted)
         return await derive_safeguards(self.backend, self.terms, forecasts, moved)
 
-    def _supervise(self, actions: Iterable[Action], safeguards: Safeguards) -> None:
+    def _supervise(
+        self, wanted: Sequence[Command], actions: Sequence[Action], safeguards: Safeguards
+    ) -> None:
         """Hand the migrations of a write to the supervisor, before they can begin."""
+        self.supervisor.edited.update(name for each in wanted for name in each.meaning.resources)
+        self.supervisor.caused.update(actions)
         if safeguards.vms:
             self.supervisor.add_safeguards(safeguards)
         if vms := [each.resource for each in actions if each.kind is ActionKind.MIGRATE]:
@@ -349,7 +361,7 @@ class Run(Sender, frozen=True, kw_only=True):
                 if wanted and not is_urgent:
                     await self.let_migrations_begin(partial(is_fragile, self.cluster))
                     await self.backend.refresh()
-                self._supervise(actions, safeguards)
+                self._supervise(wanted, actions, safeguards)
                 if await self._commit(
                     baseline, is_valid, wanted, guards, self.safeguards, (), stage
                 ):

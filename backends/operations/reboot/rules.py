@@ -9,6 +9,7 @@ from types import MappingProxyType
 
 from msgspec import Struct
 
+from backends.analysis.blame import has_found_no_guest
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.memory import order_that_fits
 from backends.analysis.op_history import failed_migration
@@ -164,9 +165,20 @@ def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str 
     from it, an update may be its cause, and the guests of `node` are about to move there."""
     if not reboot.command:
         return None  # Only a reboot erases the older failures.
-    earlier = reboot.nodes[: reboot.nodes.index(node)]
-    failures = (each for each in cluster.failures if each.node in earlier)
-    return next((describe_failure(cluster, each) for each in failures), None)
+    for earlier in reboot.nodes[: reboot.nodes.index(node)]:
+        failures = [each for each in cluster.failures if each.node == earlier]
+        if failures and not _is_one_shutdown(cluster, failures):
+            return describe_failure(cluster, failures[0])
+    return None
+
+
+def _is_one_shutdown(cluster: Cluster, failures: Sequence[Failure]) -> bool:
+    """Return whether a single guest has ended. To Pacemaker, a shutdown from within looks like a
+    crash of QEMU, so a second guest on the same node puts the node in doubt."""
+    first, *others = {each.resource for each in failures}
+    if others or cluster.vm(first) is None:
+        return False
+    return all(map(has_found_no_guest, failures))
 
 
 def describe_failure(cluster: Cluster, failure: Failure) -> str:

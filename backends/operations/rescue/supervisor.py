@@ -16,11 +16,13 @@ from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.moves.progress import progress_text
 from backends.analysis.op_history import calls
 from backends.analysis.states import standing_text
+from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
 from backends.journal.store import Journal
 from backends.model.cluster import VM, Cluster, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.outcome import Claim, Outcome, Setback
@@ -77,6 +79,9 @@ class Supervisor:
         self.run = replace(run, supervision=self, report=self._report)
         self._tell, self._reported_at = run.report, time.monotonic()
         self.safeguards = Safeguards()
+        self.edited: set[str] = set()
+        self.caused: set[Action] = set()
+        self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
         self._pilots: dict[str, Pilot] = {}
         self._observers: list[Callable[[Cluster], None]] = []

@@ -362,7 +362,7 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
             migrate_to_on_fail=on_fail(migrate_to, fencing=configured.fences),
             migrate_to_op_id=primitive.operation_id("migrate_to"),
             migration_speed_bytes_per_s=speed * MiB if speed else None,
-            settings=settings(primitive, parameters),
+            settings=settings(primitive, given, parameters),
             needs_quorum=requires != "nothing",
             waits_for_fencing=requires not in STARTS_UNFENCED,
             utilization=tuple(sorted(utilization.items())),

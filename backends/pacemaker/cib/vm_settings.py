@@ -6,7 +6,7 @@ from itertools import count
 
 from lxml import etree
 
-from backends.model.vm_settings import Options, VMSettings
+from backends.model.vm_settings import Options, VMSettings, checksum_of
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.records import PREFIX, list_ordinary_sets, records_of
 from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
@@ -35,9 +35,9 @@ def read_parameters(primitive: Primitive, given: Values, agents: Agents) -> Valu
     return Values(known, given.unsure | overridden.unsure)
 
 
-def settings(primitive: Primitive, parameters: Values) -> VMSettings:
-    """All settings except `unprobed_nodes`, which comes from the constraints. `parameters`: see
-    `read_parameters`."""
+def settings(primitive: Primitive, given: Values, parameters: Values) -> VMSettings:
+    """All settings except `unprobed_nodes`, which comes from the constraints. `given` and
+    `parameters`: see `read_parameters`."""
     entry = primitive.entry("migrate_to")
     is_tunable = (
         primitive.agent.endswith(":VirtualDomain")
@@ -52,6 +52,7 @@ def settings(primitive: Primitive, parameters: Values) -> VMSettings:
         migrate_options=parameters.get("migrate_options", "") if is_tunable else None,
         route=tuple((name, parameters[name]) for name in _ROUTE if parameters.get(name)),
         forgets_failures=bool(parse_interval(primitive.meta().get("failure-timeout"))),
+        parameters_checksum=checksum_of(given),
         blocks_for_now=any(
             setting.name == "on-fail"
             for record in records_of(primitive.own)

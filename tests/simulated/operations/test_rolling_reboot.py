@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from itertools import groupby
 
 import pytest
@@ -21,6 +22,7 @@ from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.proposal import propose_move
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.proposal import propose_reboot
@@ -42,6 +44,7 @@ from support.operations.scene import (
 )
 from support.workflow_helpers import (
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
@@ -193,7 +196,7 @@ async def test_failed_migration_stops_the_rolling_reboot(
     plan = await plan_rolling_reboot(backend, ["charlie"])
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert "stopped at charlie" in str(error) and "db-primary on it" in str(error)
-    assert "Its guest keeps running on charlie, and Pacemaker manages it again" in str(error)
+    assert "keeps running on charlie; the migration of" in str(error)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 1])
     await go_on(backend, journal)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 2])
@@ -211,6 +214,24 @@ async def test_a_guest_that_crashes_on_a_rebooted_node_stops_the_rolling_reboot(
     error = await failure_of(rolling_reboot(backend, plan, journal, crash))
     assert f"monitor of {guest.id} has failed on {first}" in str(error)
     assert backend.world.state.hosts[second].boots == 1
+
+
+@pytest.mark.parametrize(("count", "goes_on"), [(1, True), (2, False)])
+async def test_one_guest_may_shut_itself_down_on_a_rebooted_node(backend, journal, count, goes_on):
+    await confirm_and_run(await propose_move(Context(backend, journal), ["web2"], "charlie"))
+    plan = await plan_rolling_reboot(backend, ["alpha", "charlie"])
+    first, second = plan.reboot.nodes
+    guests = [each for each in backend.world.state.guests.values() if each.host == first][:count]
+
+    def shut_down(progress: Progress) -> None:
+        if progress.text == f"checking whether {second} may leave service":
+            for guest in guests:
+                backend.world.execute(("virsh", "destroy", guest.domain))
+            backend.world.advance(90)
+
+    with suppress(WorkflowFailed):  # The closing check reports an end so soon after a migration.
+        await rolling_reboot(backend, plan, journal, shut_down)
+    assert backend.world.state.hosts[second].boots == 1 + goes_on
 
 
 @pytest.mark.parametrize(("command", "takes_word"), [(("reboot",), True), ((), False)])

@@ -12,11 +12,14 @@ from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
+from backends.model.replace import replace
 from backends.operations.change.batch import propose_changes
 from backends.operations.change.rules import plan_change
 from backends.operations.core.proposal import Context
+from backends.operations.core.steps import Stage
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.move.balance import propose_balance
 from backends.operations.move.proposal import propose_move
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
@@ -59,9 +62,18 @@ def stop(vm):
     return event
 
 
-def restart(vm):
+def edit(vm):
     async def event(backend):
-        await stop(vm)(backend)
+        typed(backend, *commands.set_parameter(vm, "migration_transport", "tls").argv)
+
+    return event
+
+
+def restart(vm):
+    """Make the writes of `crm_resource --restart`."""
+
+    async def event(backend):
+        typed(backend, *commands.set_meta(vm, "target-role", "stopped").argv)
         await asyncio.sleep(30)
         typed(backend, *commands.delete_meta(vm, "target-role").argv)
 
@@ -105,8 +117,24 @@ async def rolling_reboot(context):
     return await propose_reboot(context, await plan_rolling_reboot(context.backend, ("charlie",)))
 
 
-@pytest.mark.parametrize("propose", [evacuation, moves, restarts, rolling_reboot])
-@pytest.mark.parametrize("event", [stop, restart, power_off])
+async def balance(context):
+    world = context.backend.world
+    world.state.hosts["charlie"].memory_bytes = 8192 * MiB
+    world.guest("gitlab").memory_bytes = 4096 * MiB
+    await context.backend.refresh()
+    return await propose_balance(context)
+
+
+async def unstandby(context):
+    await confirm_and_run(await evacuation(context))
+    context.backend.world.guest("gitlab").preferences = {"charlie": 10_000}
+    return await propose_unstandby(context, "charlie")
+
+
+@pytest.mark.parametrize(
+    "propose", [evacuation, moves, restarts, rolling_reboot, balance, unstandby]
+)
+@pytest.mark.parametrize("event", [stop, restart, edit, power_off])
 async def test_the_end_of_a_bystander_is_a_note(context, propose, event):
     proposal = await propose(context)
     at_first_write(context.backend, event("web2"))
@@ -147,15 +175,26 @@ async def test_a_guest_that_dies_after_its_migration_stops_the_queue(context):
     assert place(backend, "gitlab") == "charlie"
 
 
-async def test_a_colleagues_restart_does_not_excuse_later_harm(context):
+@pytest.mark.parametrize("event", [restart, edit])
+async def test_a_colleagues_restart_does_not_excuse_later_harm(context, event):
     async def restart_twice(backend):
-        await restart("web2")(backend)
+        await event("web2")(backend)
         await asyncio.sleep(30)
-        typed(backend, "crm_resource", "-r", "web2", "-p", "migration_transport", "-v", "tls")
+        backend.world.guest("web2").started_with = {"cause": "not visible"}
+        backend.world.state.configured()
 
     proposal = await moves(context)
     at_first_write(context.backend, restart_twice)
     error = await failure_of(confirm_and_run(proposal))
+    assert "web2 was restarted without your consent" in error.what
+
+
+async def test_an_edit_by_the_operation_itself_is_not_put_down_to_a_colleague(context):
+    async def run(_proposal, run):
+        command = commands.set_parameter("web2", "migration_transport", "tls")
+        await run.allowing(["web2"]).change(command, Stage.PREPARING)
+
+    error = await failure_of(confirm_and_run(replace(await moves(context), run=run)))
     assert "web2 was restarted without your consent" in error.what
 
 
@@ -254,7 +293,9 @@ async def test_the_last_line_has_no_outdated_summary_if_the_copy_of_a_latecomer_
     await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
     context.backend.world.fail_next_migration("web2")
     line = (await failure_of(confirm_and_run(proposal))).what
-    assert line.startswith("charlie is online; the migration of web2")
+    assert line.startswith(
+        "charlie is online; web2 keeps running on charlie; the migration of web2"
+    )
     assert "is on it now" not in line
 
 
@@ -278,6 +319,17 @@ async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at
     arrivals = [each.vm for each in reports if each.result]
     assert arrivals.index("gitlab") < arrivals.index("build-7")
     assert any("waiting up to 15" in each.text for each in reports)
+
+
+@pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
+async def test_a_failback_moves_a_vm_with_a_backup_last(context, is_at_plan):
+    proposal = await failback(context)
+    first = proposal.verdicts[0].vms[0]
+    back_up(context.backend, first, 90)
+    if is_at_plan:
+        proposal = await propose_return(context, "charlie")
+    *others, last = [each.vm for each in await confirm_and_run(proposal) if each.result]
+    assert others and last == first and place(context.backend, first) == "charlie"
 
 
 async def test_the_standby_waits_for_the_backup_of_a_latecomer(context):
