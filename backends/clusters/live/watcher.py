@@ -17,7 +17,7 @@ from backends.clusters.live.members import ask_node_names
 from backends.clusters.live.versions import VersionQuestions
 from backends.clusters.ssh import Host, HostPool
 from backends.model.cluster import LOST, CibVersion, NodeKind
-from backends.model.errors import ClusterStopped, TimedOut, Unreachable, VmferryError
+from backends.model.errors import ClusterStopped, TimedOut, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
 
@@ -159,10 +159,16 @@ class PacemakerWatcher:
         """Read a state, and return whether it is accepted. If not, the caller has to ask again."""
         try:
             reading = await self._read(host)
-        except (TimedOut, Unreachable):
-            if self._host in (host, None):
-                raise
-            return False  # Another node has taken over meanwhile.
+        except TimedOut as silence:
+            # The watch may not have noticed yet, for instance while it is being started.
+            silent = host
+            try:
+                host, reading = await self._fail_over()
+            except VmferryError:
+                raise silence from None
+            if self._host is silent:
+                self._host = None
+                self._has_host.clear()
         return await self._accept(host, reading)
 
     async def catch_up(self) -> None:
