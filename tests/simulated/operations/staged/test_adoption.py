@@ -206,3 +206,23 @@ async def test_domain_of_another_hypervisor_is_not_released(backend, context):
     guest.parameters = guest.started_with = {**guest.parameters, "hypervisor": "xen:///"}
     with pytest.raises(Refused, match="only domains of"):
         await propose_release(context, "web1")
+
+
+@pytest.mark.parametrize(
+    ("wishes", "reason"),
+    [
+        (Wishes(name="web1"), "a resource web1 already"),
+        (Wishes(definition="/etc/libvirt/vm/web1.xml"), "belongs to web1"),
+    ],
+)
+async def test_name_and_file_of_another_vm_are_not_taken(context, wishes, reason):
+    with pytest.raises(Refused, match=reason):
+        await propose_adoption(context, "wiki", wishes)
+
+
+async def test_guest_that_has_got_a_second_instance_since_the_plan_is_not_adopted(backend, context):
+    proposal = await propose(context)
+    backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "wiki")
+    with pytest.raises(Refused, match="on bravo and charlie"):
+        await confirm_and_run(proposal)
+    assert not written(backend)

@@ -282,3 +282,13 @@ async def test_constraint_is_not_cleared_during_a_copy_that_is_newer_than_the_pl
     with pytest.raises(Refused):
         await asyncio.wait_for(confirm_and_run(proposal), 10)
     assert not written(backend)
+
+
+async def test_abort_is_refused_if_the_guest_has_switched_over_since_the_plan(
+    backend, context, copying
+):
+    proposal = await propose_rescue(context, "web1", RescueMode.ABORT)
+    backend.show(partial(migrating, phase=Phase.SWITCHING))
+    with pytest.raises(Refused, match="already switched"):
+        await asyncio.wait_for(confirm_and_run(proposal), 10)
+    assert not written(backend)

@@ -21,6 +21,7 @@ from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.facts import require_live
 from backends.operations.core.losses import find_losses
+from backends.operations.core.proposal import Consent
 from backends.operations.core.safeguards import can_protect
 from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.steps import Stage
@@ -29,6 +30,8 @@ from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.start import can_run_together
 from backends.operations.power.shutdown import ShutdownOptions, propose_shutdown
+from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.runner import run_proposal
 from backends.operations.unstandby import find_returns, propose_unstandby
 from support.operations.acts import confirm, make_change, move, next_start, planned_move
 from support.operations.scene import left_behind
@@ -330,3 +333,25 @@ async def test_parallel_moves_are_judged_together_again_at_their_write(backend, 
     with pytest.raises(VmferryError, match="no longer migrate in parallel"):
         await confirm(proposal, add_a_side_effect)
     assert not written(backend)
+
+
+async def test_vm_is_not_moved_while_libvirt_has_it_elsewhere(backend):
+    backend.show(partial(with_vm, found_on=("charlie",)))
+    with pytest.raises(Refused, match="charlie"):
+        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+
+
+async def test_open_question_of_a_plan_needs_its_own_consent(backend, journal):
+    proposal = replace(await planned_move(backend, "web1", "bravo", journal), needs_unchecked=True)
+    with pytest.raises(Refused, match="not checked, and not confirmed"):
+        await carry_out(run_proposal, proposal, Consent())
+
+
+async def test_vm_does_not_return_to_a_node_that_cannot_take_it(backend):
+    backend.world.guest("web2").cannot_start_on = frozenset({"alpha"})
+
+    async def move(wave):
+        pytest.fail(f"it was to move: {wave}")
+
+    with pytest.raises(WorkflowFailed, match="cannot return"):
+        await ReturnOfVMs(backend, {"web2": "alpha"}, (), Report(()), move).run(lambda _: None)
