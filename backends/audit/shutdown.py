@@ -22,7 +22,7 @@ from backends.doctor.checks.storage.kind import Daemons
 from backends.doctor.probes import PROCESSES
 from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.audit import Loss, Shutdown
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
 from backends.model.replace import replace
 from backends.model.replicas import Shortage
@@ -91,10 +91,14 @@ def _judge(
     if unfenced := why_unfenced(cluster, survey.fencing, loss):
         hang = f"if {node} hung on its way down, the cluster would wait"
         warnings.append(with_reason(hang, unfenced))
+    down = [n.name for n in cluster.nodes if n.kind is NodeKind.MEMBER and n.state in LOST]
+    # Replicated storage is built to lose one node. That it bears a second has to be proven.
+    unproven = [each.text for each in served if down and not each.passes]
     return Shutdown(
         objections=(
             *filter(None, [survey.why_others_stop(loss) if node in survey.ids else None]),
             *(each.text for each in stale if not each.passes),
+            *(f"{down[0]} is already down, and {text}" for text in unproven),
             *boot.find_second_copies(cluster, node, own.outputs),
         ),
         waits=(

@@ -52,7 +52,12 @@ from backends.operations.reboot.own_node import (
     fencing_warnings,
     find_own_node,
 )
-from backends.operations.reboot.readiness import ask_shutdown, let_pass, wait_until_dispensable
+from backends.operations.reboot.readiness import (
+    ask_shutdown,
+    let_pass,
+    require_no_departure,
+    wait_until_dispensable,
+)
 from backends.operations.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
 from backends.operations.reboot.rules import voters, why_not_now
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
@@ -174,10 +179,12 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     """
     backend, report = run.backend, run.report
     await run.require_permission(plan.commands)
+    examined = backend.cluster
     await wait_until_dispensable(backend, node, report)
     await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
     if (reason := objection(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)
+    require_no_departure(examined, backend.cluster, node)
     await require_empty(backend, node)
     before = await boot_id(backend, node)
     if before is None:

@@ -39,8 +39,8 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
         rows = _mark_misfits(cluster, rows, memory, ())
     else:
         memory, rows = fit_rows(cluster, rows, proposal.sized, proposal.newcomers)
-    # Nothing may hold up a rescue, or the recovery after a fencing.
-    asks = not (proposal.is_urgent or proposal.hazard)
+    # Nothing may hold up a rescue, or the recovery after a fencing. Turns are judged by peaks.
+    asks = not (proposal.is_urgent or proposal.hazard or proposal.in_turns)
     targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
     targets |= {each.node for each in memory if each.while_empty}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)

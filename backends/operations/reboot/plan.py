@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
+from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.model import commands
 from backends.model import findings as doctor
@@ -36,6 +37,7 @@ from backends.operations.reboot.rules import (
     RollingRebootPlan,
     Turn,
     in_order,
+    list_absent,
     members,
     turn_commands,
     voters,
@@ -162,6 +164,10 @@ def _warnings(
             yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
     for failure in cluster.failures:
         yield f"{failure.task} of {failure.resource} failed earlier on {failure.node}"
+    for node in list_absent(cluster, ""):
+        if node.name not in reboot.voters:
+            state = node_state_text(node.state)
+            yield f"{node.name} is {state}: several nodes will be out of service at once"
     for name in reboot.voters:
         yield f"{name} is in standby, but its vote counts: it has to stay up"
     for node in cluster.nodes:

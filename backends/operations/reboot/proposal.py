@@ -73,7 +73,6 @@ async def propose_reboot(
         warnings=(*draft.warnings, *_summarize(plan.problems)),
         risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
         refusal=None if plan.turns else "no node can be rebooted",
-        hazard=f"reboot {nodes}" if plan.reboot.command else "",
     )
     return await _complete_turns(draft)
 

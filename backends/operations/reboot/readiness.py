@@ -13,20 +13,22 @@ from backends.backend import Backend, ticking
 from backends.doctor.advice import in_words
 from backends.model import findings as doctor
 from backends.model.audit import LossReport, Shutdown
-from backends.model.cluster import LOST, NodeKind
+from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import GuestBusy, Refused
 from backends.model.impact import Now
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
+    note,
     settled,
 )
 from backends.operations.move.delays import find_restart
-from backends.operations.reboot.rules import is_over, why_not_now, why_reboots_harm
+from backends.operations.reboot.rules import is_over, list_absent, why_not_now, why_reboots_harm
 
 ASK_EVERY_S = 20.0
 PASSED_WITHIN_S = 4 * 3600.0
@@ -99,15 +101,22 @@ async def require_ready(
     while True:
         await run.wait_for_migrations()
         await wait_until_in_service(backend, node, reboot)
+        examined = backend.cluster
         found = await find_problems(backend, node)
         shutdown = found.shutdowns.get(node, Shutdown())
         if shutdown.objections:
             raise Refused("; ".join(shutdown.objections))
         new = [each for each in found.problems if each.passes or each.key not in accepted]
         new += (Problem(text, text, passes=True) for text in shutdown.waits)
+        warnings = [each for each in new if _is_only_a_warning(each, reboot)]
+        new = [each for each in new if each not in warnings]
         if not new:
             await backend.wait_for_answer()
             await wait_until_in_service(backend, node, reboot)  # the examination took a while
+            if _list_departed(examined, backend.cluster, node):
+                continue
+            if warnings:
+                report(note("", f"new since the plan: {some_of([w.text for w in warnings])}"))
             return found.report
         told = "; ".join(each.text for each in new)
         waited_s = backend.cluster.taken_at - began
@@ -115,6 +124,31 @@ async def require_ready(
             raise Refused(f"new since you confirmed the plan: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
         await let_pass(backend, ASK_EVERY_S)
+
+
+def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:
+    """Return whether a VM has lost its failover, but keeps running through the reboots. One that is
+    stopped for them might not start again."""
+    stopped = (*reboot.restarted, *reboot.shut_down)
+    return problem.lost_vm is not None and problem.lost_vm not in stopped
+
+
+def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
+    known = {(each.name, each.state) for each in list_absent(before, node)}
+    return [each.name for each in list_absent(now, node) if (each.name, each.state) not in known]
+
+
+def require_as_examined(
+    backend: Backend, node: str, reboot: RollingReboot, examined: Cluster
+) -> None:
+    require_in_service(backend, node, reboot)
+    require_no_departure(examined, backend.cluster, node)
+
+
+def require_no_departure(examined: Cluster, now: Cluster, node: str) -> None:
+    """Raise `Refused` if another node has left since: `node` may have the last replica now."""
+    if departed := _list_departed(examined, now, node):
+        raise Refused(f"{some_of(departed)} went out of service after the storage was checked")
 
 
 async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
@@ -167,7 +201,7 @@ async def wait_until_in_service(backend: Backend, node: str, reboot: RollingRebo
 
 
 def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
-    """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
+    """Raise `Refused` if too few nodes are in service, or the cluster is not healthy."""
     if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
         for failure in backend.cluster.failures:
             if find_restart(backend.cluster, failure.resource) is not None:

@@ -19,7 +19,7 @@ from backends.analysis.states import node_state_text
 from backends.model import commands as build_commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
-from backends.model.cluster import VM, Cluster, Failure, NodeKind, NodeState, VMState
+from backends.model.cluster import VM, Cluster, Failure, Node, NodeKind, NodeState, VMState
 from backends.model.overview import Row
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
@@ -131,17 +131,40 @@ def _objections(cluster: Cluster, name: str, mark: str, standby: Collection[str]
                 f"another rolling reboot is under way: {node.rolling_reboot} ({node.name}). If "
                 f"that is over, remove its mark with {build_commands.unmark_for_reboot(node.name)}"
             )
-    for node in cluster.nodes:
-        in_service = node.can_host or (node.name in standby and node.state is NodeState.STANDBY)
-        if node.name != name and node.kind is NodeKind.MEMBER and not in_service:
-            state = node_state_text(node.state)
-            yield f"{node.name} is {state}, and only one node may be out of service"
+    yield from _describe_absences(cluster, name, standby)
     for event in cluster.fencing:
         if event.status == "pending":
             yield f"{event.node} is being fenced"
     for failure in cluster.failures:
         if not is_over(cluster, failure):
             yield describe_failure(cluster, failure)
+
+
+def list_absent(cluster: Cluster, name: str) -> list[Node]:
+    """List the members other than this one that are out of service."""
+    others = (node for node in cluster.nodes if node.name != name)
+    return [node for node in others if node.kind is NodeKind.MEMBER and not node.can_host]
+
+
+def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) -> Iterator[str]:
+    """Describe the absent nodes that the cluster cannot spare together with this one.
+
+    Whoever took a node out of service may switch it off at any moment, so its vote counts only if
+    the operator has confirmed that it stays up. `judge_shutdowns` checks the actual votes.
+    """
+    absent = [
+        node
+        for node in list_absent(cluster, name)
+        if not (node.name in standby and node.state is NodeState.STANDBY)
+    ]
+    remaining = set(members(cluster)) - {name, *(node.name for node in absent)}
+    has_majority = 2 * len(remaining) > len(members(cluster))
+    for node in absent:
+        state = f"{node.name} is {node_state_text(node.state)}"
+        if not has_majority:
+            yield f"{state}, and quorum is at risk with {name} out of service too"
+        elif node.state in (NodeState.UNCLEAN, NodeState.PENDING):
+            yield f"{state}, so it is not known what runs there"
 
 
 def is_over(cluster: Cluster, failure: Failure) -> bool:
@@ -165,6 +188,10 @@ def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str 
     from it, an update may be its cause, and the guests of `node` are about to move there."""
     if not reboot.command:
         return None  # Only a reboot erases the older failures.
+    done = reboot.nodes[: reboot.nodes.index(node)]
+    for absent in list_absent(cluster, node):
+        if absent.name in done and absent.state is NodeState.OFFLINE:
+            return f"{absent.name} has gone offline since its reboot"
     for earlier in reboot.nodes[: reboot.nodes.index(node)]:
         failures = [each for each in cluster.failures if each.node == earlier]
         if failures and not _is_one_shutdown(cluster, failures):

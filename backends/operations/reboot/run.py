@@ -77,7 +77,7 @@ from backends.operations.reboot.progress import (
 from backends.operations.reboot.protection import unprotect
 from backends.operations.reboot.readiness import (
     examine_after_resync,
-    require_in_service,
+    require_as_examined,
     require_ready,
     wait_until_dispensable,
     wait_until_in_service,
@@ -313,6 +313,7 @@ class _Round:
             return
         accepted = accepted_problems(self._entry)
         found = await require_ready(self._run, node, self._reboot, accepted)
+        examined = backend.cluster
         plan = await plan_turn(backend, node, self._reboot, found)
         if not notes(self._entry, Mark.BEGUN, node):
             places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
@@ -333,7 +334,7 @@ class _Round:
                 WAY,
                 allow_reboot=True,
                 advised=partial(adjust_verdict, expected.apply_to(run.cluster), report=found),
-                before_standby=partial(require_in_service, backend, node, self._reboot),
+                before_standby=partial(require_as_examined, backend, node, self._reboot, examined),
             )
             if evacuation.queue is not None:
                 self._on_queue(evacuation.queue)
@@ -359,13 +360,15 @@ class _Round:
             await make_change(replace(run, restarting=restarting), change, confirmed=confirmed)
 
     async def _send_reboot(self, node: str) -> None:
-        """Reboot the node, if nothing runs there and no other node is out of service."""
+        """Reboot the node, if nothing runs there and the cluster can spare it."""
         if not self._reboot.command:
             return
         backend = self._backend
+        examined = backend.cluster
         await wait_until_dispensable(backend, node, self._report)
         await self._run.wait_for_migrations()
         await wait_until_in_service(backend, node, self._reboot)
+        require_as_examined(backend, node, self._reboot, examined)
         await require_empty(backend, node)
         before = await boot_id(backend, node)
         if before is None:

@@ -180,7 +180,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
     aftermath.begin()
     with nothing_left(vmferry, aftermath, "charlie"):
         stopped = vmferry.run(*BEGIN, "charlie", at=f"after {moves()}", then=standby, code=FAILED)
-        assert "alpha is in standby, and only one node may be out of service" in stopped.said
+        assert "alpha is in standby, and quorum is at risk" in stopped.said
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
         lab.run("bravo", "crm_standby", "--node", "alpha", "--delete")
         vmferry.run(*CONTINUE)

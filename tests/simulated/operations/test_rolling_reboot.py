@@ -284,7 +284,7 @@ async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
     plan = await plan_rolling_reboot(backend, ["charlie"])
     backend.writer = HookedWriter(backend.writer, interfere)
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
-    assert "bravo is in standby, and only one node may be out of service" in str(error)
+    assert "bravo is in standby, and quorum is at risk" in str(error)
     assert boots_of_nodes(backend) == [1, 1, 1]
 
 
@@ -302,7 +302,7 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
             typed(backend, *commands.standby("alpha", on=True).argv)
 
     error = await failure_of(rolling_reboot(backend, plan, journal, interfere))
-    assert "alpha is in standby, and only one node may be out of service" in str(error)
+    assert "alpha is in standby, and quorum is at risk" in str(error)
     assert str(commands.standby("charlie", on=True)) not in written(backend)
 
 

@@ -95,7 +95,6 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         await operator.until(
             lambda: operator.app.screen.query("#confirm:focus, #word:focus"), "asked"
         )
-        await operator.type("REBOOT")
         await confirm(operator)
         await operator.until_sees("◔ Rolling reboot  0 of 3 done")
         await operator.until_sees("charlie: rebooting for ", step_s=5)

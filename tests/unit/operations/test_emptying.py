@@ -77,8 +77,8 @@ def test_empty_node_needs_no_libvirt_for_its_evacuation():
     ("cluster", "reason"),
     [
         *UNFIT_CLUSTERS,
-        (with_node(HEALTHY, "bravo", **STANDBY), "only one node"),
-        (with_node(HEALTHY, "charlie", **OFFLINE), "only one node"),
+        (with_node(HEALTHY, "bravo", **STANDBY), "quorum is at risk"),
+        (with_node(HEALTHY, "charlie", **OFFLINE), "quorum is at risk"),
         (with_node(HEALTHY, "bravo", rolling_reboot="bob"), "another rolling reboot"),
         (replace(HEALTHY, fencing=(Fencing("bravo", "reboot", "pending"),)), "being fenced"),
         (

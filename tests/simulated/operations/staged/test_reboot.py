@@ -16,15 +16,16 @@ from backends.operations.core.steps import Stage
 from backends.operations.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_rest
+from backends.operations.reboot.proposal import propose_reboot, propose_rest
 from backends.operations.reboot.readiness import (
     PASSED_WITHIN_S,
     examine_after_resync,
+    require_no_departure,
     wait_until_dispensable,
 )
 from support.operations.acts import end_reboot, go_on, rolling_reboot
 from support.operations.scene import place, typed
-from support.operations.states import BLOCKED, NO_LIBVIRT, with_node, with_vm
+from support.operations.states import BLOCKED, NO_LIBVIRT, OFFLINE, with_node, with_vm
 from support.storage.replicas import with_one_disk
 from support.workflow_helpers import carry_out, confirm_and_run
 
@@ -62,7 +63,6 @@ def begin_another_reboot(backend):
     [
         (enable_autostart, "would run twice"),
         (forbid_migration, "cannot migrate live"),
-        (confine_a_vm, "if bravo failed"),
         (begin_another_reboot, "another rolling reboot"),
     ],
 )
@@ -178,7 +178,7 @@ async def test_resync_is_waited_for_and_cannot_be_confirmed_away(backend):
 
 
 async def test_turn_is_planned_and_checked_again_if_its_standby_was_ended(backend, context):
-    planned = await plan(backend, pauses=[Pause.BEFORE])
+    planned = await plan(backend, restarted=["web2"], pauses=[Pause.BEFORE])
     await carry_out(rolling_reboot, backend, planned, context.journal)
     typed(backend, *commands.delete_standby("alpha").argv)
     confine_a_vm(backend)
@@ -215,3 +215,22 @@ async def test_vms_do_not_return_to_a_replica_whose_resync_never_ends(backend):
 async def test_misspelt_vm_is_not_taken_for_a_decision(backend):
     with pytest.raises(Unknown):
         await plan(backend, shut_down=["wbe1"])
+
+
+async def test_lost_failover_of_a_vm_that_keeps_running_is_only_a_note(backend, journal):
+    planned, said = await plan(backend), []
+    backend.before_sending("crm_attribute", lambda: confine_a_vm(backend))
+    await rolling_reboot(backend, planned, journal, said.append)
+    assert was_rebooted(backend)
+    assert any(each.is_note and "if bravo failed" in each.text for each in said)
+
+
+async def test_reboot_that_stops_no_guest_needs_no_typed_word(backend, context):
+    assert not (await propose_reboot(context, await plan(backend))).purpose
+
+
+async def test_node_that_left_after_the_check_of_the_storage_is_refused(backend):
+    later = with_node(backend.cluster, "bravo", **OFFLINE)
+    require_no_departure(later, later, "alpha")
+    with pytest.raises(Refused, match="bravo went out of service"):
+        require_no_departure(backend.cluster, later, "alpha")
