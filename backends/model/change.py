@@ -103,6 +103,8 @@ class Change(Struct, frozen=True):
     """When the constraint that `undo` sets again expires, in epoch seconds."""
     lifetime_s: float | None = None
     """How long the constraint that it sets has an effect; `None`: until it is removed."""
+    replaces: tuple[str, ...] = ()
+    """Names the constraints in force that a preference removes."""
     pinned: tuple[str, ...] = ()
     """The VMs that a restart keeps on their nodes. All changes of a batch name the same ones."""
 

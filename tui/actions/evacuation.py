@@ -10,7 +10,11 @@ from functools import partial
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.operations.core.proposal import Proposal
-from backends.operations.evacuation.plan import objection
+from backends.operations.evacuation.plan import (
+    lasting_objection,
+    list_migrating,
+    wait_until_plannable,
+)
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import (
     EvacuationPlan,
@@ -56,16 +60,22 @@ class EvacuateAction:
         node = self._runner.node_or_warn(chosen)
         if node is not None:
             editor = PlanEditor(self._runner, self._doctor.examine)
-            self._runner.propose(f"Evacuate {node}", partial(self._make, node, editor, Choices()))
+            heading = f"Evacuate {node}"
+            is_migrating = list_migrating(self._runner.backend.cluster, node)
+            if is_migrating or self._queue.objection(alone=True):
+                heading += ", once the running moves have ended"
+            self._runner.propose(heading, partial(self._make, node, editor, Choices()))
 
     def _why_not(self, node: str) -> str | None:
-        return objection(self._runner.backend.cluster, node) or self._queue.objection(alone=True)
+        return lasting_objection(self._runner.backend.cluster, node) or self._queue.objection()
 
     async def _make(
         self, node: str, editor: PlanEditor, choices: Choices, _variant: int
     ) -> Confirmation:
         if reason := self._why_not(node):
             return refused(reason)
+        await self._queue.wait_until_free()
+        await wait_until_plannable(self._runner.backend, node)
         context, protect = editor.context, "protect" in choices
         proposal = await propose_evacuation(
             context, node, protect=protect, on_queue=self._queue.watch

@@ -99,7 +99,8 @@ class PlanEditor:
 
     def _fix(self, vm: str, replan: Replan) -> None:
         async def make(_variant: int) -> Confirmation:
-            if running := self._runner.under_way:
+            # A fix would take the temporary settings of that action for those of the VM.
+            if running := [each for each in self._runner.under_way if vm in each.vms]:
                 return refused(f"vmferry is still {running[0].what}")
             proposal = await propose_fit(replace(self.context, edits=NO_EDITS), vm)
             return proposal_dialog(proposal, lambda confirmed: replan(self._start_fix(confirmed)))

@@ -8,6 +8,8 @@ from functools import partial
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
+from backends.operations.core.steps import STUCK_AFTER_S
+from backends.operations.core.waiter import Waiter
 from backends.operations.move.proposal import MoveProposal, moves_of
 from backends.operations.move.queue import MoveQueue
 from backends.operations.runner import safe_path
@@ -44,15 +46,23 @@ class QueueService:
         return None
 
     def objection_to_change(self, names: Collection[str]) -> str | None:
-        """Return why these cannot be changed now. An evacuation only reserves its own VMs."""
+        """Return why these cannot be changed now. Emptying a node only reserves its own VMs."""
         cluster = self._runner.backend.cluster
         are_vms = all(cluster.vm(name) for name in names)
         for action in self._runner.under_way:
-            is_evacuation = action.node is not None and not action.reboots_nodes
-            is_unrelated = is_evacuation and are_vms and set(names).isdisjoint(action.vms)
+            empties_nodes = action.node is not None or action.reboots_nodes
+            is_unrelated = empties_nodes and are_vms and set(names).isdisjoint(action.vms)
             if action.whole_node and not is_unrelated:
                 return self.objection()
         return None
+
+    async def wait_until_free(self) -> None:
+        """Wait for the queued moves. Raises `Refused` if they stand still, as in a paused queue."""
+        if self.objection(alone=True):
+            await Waiter(self._runner.backend).until(
+                lambda _: not self.objection(alone=True), within_s=STUCK_AFTER_S, idle=True
+            )
+        self.require_free(alone=True)
 
     def require_free(self, *, alone: bool = False) -> None:
         """Raises `Refused` with the `objection`."""

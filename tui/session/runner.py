@@ -47,7 +47,7 @@ class RunningAction(Struct, frozen=True):
     failed: str
     """The title of the message if it fails."""
     whole_node: bool = False
-    """Whether nothing else may change the cluster meanwhile."""
+    """Whether it counts on the nodes, their storage and their free memory staying as they are."""
     ended: str = "Done"
     """The title of the message when it has ended well."""
     node: str | None = None
@@ -61,7 +61,8 @@ def running_action(proposal: AnyProposal) -> RunningAction:
     cluster, name = proposal.context.backend.cluster, proposal.name
     own = [name] if cluster.vm(name) or cluster.resource(name) else []
     vms = tuple(dict.fromkeys((*own, *proposal.stopped)))
-    return RunningAction(vms, proposal.doing, f"{proposal.title}: not done", whole_node=not own)
+    whole_node = not (own or proposal.is_batch)
+    return RunningAction(vms, proposal.doing, f"{proposal.title}: not done", whole_node=whole_node)
 
 
 class ActionRunner:

@@ -105,9 +105,14 @@ def _change_element(element: etree._Element | None, change: Element) -> None:
 
 
 def _change_constraint(state: State, change: Element) -> list[Guest]:
+    name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
     if change.get("operation") == "delete":
-        name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
         return delete(state, Element(_LOCATION, id=name))
+    if name.startswith("cli-prefer-") and change[0].tag == "rule":  # It gets a lifetime.
+        constraints = Element("constraints")
+        vm = name.removeprefix("cli-prefer-")
+        SubElement(constraints, _LOCATION, id=name, rsc=vm).append(change[0])
+        return _preferences(state, constraints) or []
     wanted = change if change.get("operation") == "create" else change[0]
     if wanted[0].get("id", "").startswith("cli-"):
         return _preferences(state, wanted) or []

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.replace import replace
 from backends.operations.change.request import Request
 from backends.operations.change.vms import why_unmanaged
 
@@ -31,6 +32,8 @@ def plan_constraint(request: Request) -> Change | str:
     reason = why_unmanaged(vm)
     if reason and (vm.orphan or _would_move(vm, request.kind, node)):
         return reason  # It would move once it is managed again, and nobody would protect it.
+    if request.kind is ChangeKind.PREFER and _is_preferred_as_asked(request, node):
+        return f"{vm.id} already prefers {node}"
     return plan(request.cluster, vm, node, request.lifetime_s)
 
 
@@ -52,18 +55,43 @@ def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change 
 
 
 def _prefer(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
-    """Have a VM run on a node whenever it can."""
+    """Have a VM run on a node whenever it can. This replaces its preference, and its ban there."""
     old = (*_having(vm, ConstraintKind.PREFER), *_having(vm, ConstraintKind.BAN, node))
-    for each in old:
-        if _holds(cluster, each):
-            has = "is banned from" if each.kind is ConstraintKind.BAN else "already prefers"
-            lift = f"vmferry {each.kind} {vm.id} {each.node} --lift"
-            return f"{vm.id} {has} {each.node}: `{lift}` ends that"
+    replaced = tuple(each for each in old if _holds(cluster, each))
     end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
     new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
     # `crm_resource --move` would also delete a ban that a colleague has set since the plan.
-    steps, undo = (*map(_lift, old), _set(new)), (_lift(new),)
-    return Change(ChangeKind.PREFER, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
+    steps = (*map(_lift, old), _set(new))
+    if any(each.id == new.id for each in replaced):
+        # Between two preferences, the VM could leave for a third node.
+        steps = (*(_lift(each) for each in old if each.id != new.id), _overwrite(new))
+    return Change(
+        ChangeKind.PREFER,
+        steps,
+        _restore(replaced, new),
+        vm.id,
+        vm.node or "",
+        lifetime_s=lifetime_s,
+        undo_until=min(filter(None, map(_end, replaced)), default=None),
+        replaces=tuple(f"{each.id} ({each.node or 'by rule'})" for each in replaced),
+    )
+
+
+def _restore(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, ...]:
+    """Return the steps that undo a preference. A new lifetime or a replaced rule has none."""
+    others = [_set(each) for each in replaced if each.id != new.id]
+    earlier = next((each for each in replaced if each.id == new.id), None)
+    if earlier is None:
+        return (_lift(new), *others)
+    if earlier.node in (None, new.node):
+        return ()
+    return (_overwrite(earlier), *others)
+
+
+def _is_preferred_as_asked(request: Request, node: str) -> bool:
+    bans = _having(request.vm, ConstraintKind.BAN, node)
+    is_banned = any(_holds(request.cluster, each) for each in bans)
+    return not is_banned and lasts_as_asked(request, ConstraintKind.PREFER, node)
 
 
 def plan_lift(request: Request) -> Change | str:
@@ -113,6 +141,12 @@ def _having(vm: VM, kind: ConstraintKind, node: str | None = None) -> tuple[Cons
 def _set(constraint: Constraint) -> Step:
     command = commands.add_constraint(constraint)
     return Step(command, _SET[constraint.kind], constraint.node or "")
+
+
+def _overwrite(constraint: Constraint) -> Step:
+    """Replace the constraint of that id by a patch. `cibadmin --modify` would merge the two."""
+    step = _set(constraint)
+    return replace(step, command=commands.permanent(step.command))
 
 
 def _lift(constraint: Constraint) -> Step:

@@ -129,6 +129,7 @@ async def _draft_batch(
         run=run_batch,
         goal=lambda now: (text for each in changes for text in list_unmet(each, actions, now)),
         name="",
+        is_batch=True,
         title=spec.title.format(names),
         label=spec.label,
         doing=spec.doing.format(names),

@@ -10,7 +10,7 @@ from msgspec import Struct
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, Hold, Outcome, Step
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.text import span_text
@@ -49,6 +49,8 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         pinned, actions = await plan_pins(backend, change.commands, actions)
         change = replace(change, pinned=pinned)
     stopped = stopped_guests(cluster, actions)
+    if _cuts_stop_short(cluster, change) and change.vm not in stopped:
+        stopped = (change.vm, *stopped)
     targets = {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE}
     migrating = [vm for vm in cluster.vms if vm.id in targets]
     objection = (
@@ -107,6 +109,8 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
     vm = cluster.vm(name)
     if change.kind is ChangeKind.STOP and vm is not None and vm.state in TRYING_TO_RUN:
         return None  # There may be nothing to stop, but the role keeps it from starting.
+    if _cuts_stop_short(cluster, change):
+        return None
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
@@ -122,6 +126,12 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
             f"Pacemaker would not move {name} there: `vmferry preview {name} {last.node}` says why"
         )
     return None
+
+
+def _cuts_stop_short(cluster: Cluster, change: Change) -> bool:
+    """Return whether this powers off a stopping VM, for which the scheduler plans nothing new."""
+    vm = cluster.vm(change.vm)
+    return change.kind is ChangeKind.POWER_OFF and vm is not None and vm.state is VMState.STOPPING
 
 
 def _why_too_short(change: Change, migrating: Sequence[VM]) -> str | None:

@@ -80,6 +80,7 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
             *effects,
             *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
         ),
+        warnings=tuple(f"this replaces the constraint {each}" for each in change.replaces),
         refusal=predicted.objection,
         stopped=predicted.stopped,
         requested=(change.vm,) if spec.stops_guest and change.undoes is None else (),
@@ -103,12 +104,16 @@ def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastA
     last, node = intent.undo[-1], intent.node or ""
     if is_reached(cluster, last.until, intent.vm, last.node or node):
         return replace(past, why_not="it has already been undone")
+    # The undo of a preference may end with the earlier one, which names another node.
+    place = intent.steps[-1].node if kind is ChangeKind.PREFER else last.node
     try:
-        planned = plan_change(cluster, opposite, intent.vm or node, last.node or None)
+        planned = plan_change(cluster, opposite, intent.vm or node, place or None)
     except Unknown as error:
         return replace(past, why_not=error.what)
     if isinstance(planned, str):
         return replace(past, why_not=planned)
+    if planned.replaces:
+        return replace(past, why_not=f"{planned.replaces[0]} has been set since")
     undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
     return replace(past, change=undo)
 

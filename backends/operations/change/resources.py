@@ -5,7 +5,7 @@ What is set on a group or a clone applies to all its members.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
@@ -31,20 +31,36 @@ def start_or_stop(request: Request) -> Change | str:
         first = (Step(commands.delete_meta(name, ROLE), Outcome.STOPPED) for name in roles)
         last = (Step(commands.set_meta(name, ROLE, roles[name]), Outcome.STOPPED) for name in roles)
         return replace(change, steps=(*first, *change.steps), undo=(*change.undo, *last))
-    return _unless_overwritten(change, resource, ROLE, roles)
+    if isinstance(change, Change) and roles and request.kind is not ChangeKind.RESTART:
+        change = replace(change, undo=())  # The members' roles would override the opposite.
+    opposed = [name for name, role in roles.items() if _overrides(role, request.kind)]
+    return _sparing_members(change, resource, ROLE, roles, opposed)
+
+
+def _overrides(role: str, kind: ChangeKind) -> bool:
+    """Return whether a member with this role of its own would not follow its group or clone."""
+    if kind is ChangeKind.RESTART:
+        return True  # It would either not stop, or not start.
+    return is_stopped_role(role) == (kind is ChangeKind.START)
 
 
 def switch_maintenance(request: Request) -> Change | str:
     resource = _outermost(request)
-    own = (each.id for each in members(request.cluster, resource.id) if each.own_maintenance)
+    inside = members(request.cluster, resource.id)
+    own = {each.id: each.own_maintenance for each in inside if each.own_maintenance}
+    begins = request.kind is ChangeKind.MAINTENANCE
+    opposed = [name for name, value in own.items() if begins and is_false(value)]
     change = _maintenance(request.kind, resource)
-    return _unless_overwritten(change, resource, commands.MAINTENANCE, own)
+    return _sparing_members(change, resource, commands.MAINTENANCE, own, opposed)
 
 
 def switch_management(request: Request) -> Change | str:
     resource = _outermost(request)
-    own = (each.id for each in members(request.cluster, resource.id) if each.own_managed)
-    return _unless_overwritten(_management(request.kind, resource), resource, MANAGED, own)
+    inside = members(request.cluster, resource.id)
+    own = {each.id: each.own_managed for each in inside if each.own_managed}
+    begins = request.kind is ChangeKind.UNMANAGE
+    opposed = [name for name, value in own.items() if begins and not is_false(value)]
+    return _sparing_members(_management(request.kind, resource), resource, MANAGED, own, opposed)
 
 
 def _outermost(request: Request) -> Resource:
@@ -55,18 +71,30 @@ def _outermost(request: Request) -> Resource:
     return parent if parent is not None and parent.kind is ResourceKind.CLONE else resource
 
 
-def _unless_overwritten(
-    change: Change | str, resource: Resource, attribute: str, owners: Iterable[str]
+def _sparing_members(
+    change: Change | str,
+    resource: Resource,
+    attribute: str,
+    owners: Collection[str],
+    opposed: Collection[str],
 ) -> Change | str:
-    """`owners`: the members that have the attribute themselves."""
+    """Leave the attribute of the members in `owners` as it is. `opposed`: those whose value would
+    defeat the change."""
     if resource.orphan:
         return f"{resource.id} is no longer in the configuration"
-    if (names := list(owners)) and isinstance(change, Change):
+    if isinstance(change, str) or not owners:
+        return change
+    if opposed:
         return (
-            f"{attribute} is also set on {all_of(names)} within {resource.id}, and crm_resource "
-            "would overwrite that: remove it there first"
+            f"{attribute} is also set on {all_of(opposed)} within {resource.id}, and that takes "
+            "precedence: remove it there first"
         )
-    return change
+    return replace(change, steps=_as_patches(change.steps), undo=_as_patches(change.undo))
+
+
+def _as_patches(steps: Iterable[Step]) -> tuple[Step, ...]:
+    """Avoid crm_resource, which would write to the members."""
+    return tuple(replace(step, command=commands.permanent(step.command)) for step in steps)
 
 
 def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Change | str:

@@ -59,7 +59,9 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
     `confirmed`: the VMs whose guests may be stopped. Raises `Refused` if nothing was sent;
     `WorkflowFailed`, with the state of the VM or node, afterwards.
     """
-    require_unclaimed(run, [change.vm] if change.vm else [])
+    # A power-off helps a stop whose guest does not shut down.
+    beside = ChangeKind.STOP if change.kind is ChangeKind.POWER_OFF else None
+    require_unclaimed(run, [change.vm] if change.vm else [], beside)
     await run.about(change.vm).require_permission(change.commands)
     intent = make_intent(run.cluster, change, confirmed)
     with run.begin(intent) as part:
@@ -67,11 +69,12 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
             await _carry_out(part.allowing(confirmed), intent, change.pinned)
 
 
-def require_unclaimed(run: Run, vms: Collection[str]) -> None:
-    """Raise `Refused` if another operation of this user is working on one of the VMs."""
+def require_unclaimed(run: Run, vms: Collection[str], beside: ChangeKind | None = None) -> None:
+    """Raise `Refused` if another operation of this user is working on one of the VMs, unless it is
+    of the kind `beside`."""
     for other in run.journal.running(run.cluster):
         for part in other.changes if isinstance(other, BatchIntent) else (other,):
-            if part.resource in vms:
+            if part.resource in vms and part.kind != beside:
                 raise Refused(f"vmferry is still working on it ({part.kind})", where=part.resource)
 
 

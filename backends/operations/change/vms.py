@@ -71,7 +71,11 @@ def power_off(request: Request) -> Change | str:
     vm = request.vm
     begin = Step(stop_step(vm).command, Outcome.STOPPING)
     cut = Step(commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
-    return _why_not_stoppable(request) or request.change_vm(begin, cut, undo=start_step(vm))
+    if reason := _why_not_stoppable(request, _UP | {VMState.STOPPING}):
+        return reason
+    if is_meant_to_stop(vm):
+        return request.change_vm(begin, cut)  # Its earlier role would not start it again.
+    return request.change_vm(begin, cut, undo=start_step(vm))
 
 
 def begin_maintenance(request: Request) -> Change | str:

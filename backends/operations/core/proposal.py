@@ -179,6 +179,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """The nodes that have too little memory for the overview's VMs. That needs its own consent."""
     needs_unchecked: bool = False
     """Whether something in `not_checked` needs a consent of its own."""
+    is_batch: bool = False
+    """Whether it does to several VMs what could be done to each alone."""
     hazard: str = ""
     """What a typed word confirms even if no guest stops, such as `reboot 2 nodes`."""
     words: tuple[str, ...] = ()

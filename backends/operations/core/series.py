@@ -70,12 +70,14 @@ async def draft_series(
         run=_run,
         goal=lambda now: (text for part in parts if part.goal for text in part.goal(now)),
         name="",
+        is_batch=True,
         title=title.format(names),
         label="Apply",
         doing=doing.format(names),
         commands=commands,
         actions=actions,
         audited=PlannedMoves({}, commands) if any(part.audited for part in parts) else None,
+        adopted=tuple(dict.fromkeys(record for part in parts for record in part.adopted)),
         version=version,
         rows=list_skipped(cluster, skipped),
         editable=Editable.LEAVE_OUT,
@@ -109,8 +111,11 @@ async def _run(series: Series, run: Run) -> None:
 
     for number, part in enumerate(series.plan):
         confirmed = replace(part, stopped=series.stopped, actions=series.actions)
+        # A record is reverted by the part that has simulated that.
+        later = {record.key for each in series.plan[number + 1 :] for record in each.adopted}
+        adopted = (run.adopted - later) | {record.key for record in part.adopted}
         try:
-            await part.run(confirmed, replace(run, report=report))
+            await part.run(confirmed, replace(run, report=report, adopted=adopted))
             await settled(run.backend, {action.resource for action in series.actions})
         except VmferryError as error:
             if not number and not isinstance(error, WorkflowFailed):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 
 from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
@@ -28,7 +28,8 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.protection import protections, with_on_fail_block
 from backends.operations.core.simulation import predict_side_effects
-from backends.operations.core.steps import require_node, require_vm
+from backends.operations.core.steps import STUCK_AFTER_S, require_node, require_vm, settled
+from backends.operations.core.waiter import Waiter
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     EvacuationPlan,
@@ -147,8 +148,36 @@ async def _leave_behind(
     return replace(plan, vms=vms, by_moves=await predict_moves(backend, moving))
 
 
+async def wait_until_plannable(
+    backend: Backend, node: str, say: Callable[[str], object] = lambda _: None
+) -> None:
+    """Wait for the VMs on their way from or to the node. That decides which ones have to leave."""
+    if vms := list_migrating(backend.cluster, node):
+        say(f"waiting for the migration of {all_of(vms)}")
+        await Waiter(backend).until(
+            lambda now: not list_migrating(now, node), within_s=STUCK_AFTER_S, idle=True
+        )
+    leaving = [vm.id for vm in on_node(backend.cluster, node) if vm.managed]
+    if leaving and require_node(backend.cluster, node).state is NodeState.STANDBY:
+        say(f"{node} is already in standby: waiting for {all_of(leaving)} to leave")
+        await settled(backend, leaving)
+
+
+def list_migrating(cluster: Cluster, node: str) -> list[str]:
+    return [each.vm for each in cluster.migrations if node in (each.source, each.target)]
+
+
 def objection(cluster: Cluster, name: str) -> str | None:
     """Why the node cannot be evacuated now; `None` if it can. Raises `Unknown`."""
+    if reason := lasting_objection(cluster, name):
+        return reason
+    if vms := list_migrating(cluster, name):
+        return f"{vms[0]} is being migrated from or to it: wait until that has ended"
+    return None
+
+
+def lasting_objection(cluster: Cluster, name: str) -> str | None:
+    """Return the `objection` that the end of the running migrations would not remove."""
     node = require_node(cluster, name)
     if (reason := why_unsupported(cluster)) is not None:
         return reason
@@ -160,6 +189,11 @@ def objection(cluster: Cluster, name: str) -> str | None:
         return "the cluster is in maintenance mode"
     if (never := why_cannot_host(cluster, name)) is not None:
         return f"{never}: there is no VM to move away"
+    if node.state is NodeState.STANDBY and (vms := [vm.id for vm in on_node(cluster, name)]):
+        return (
+            f"it is already in standby, but Pacemaker has not moved {all_of(vms)}: "
+            f"see `vmferry why {vms[0]}`"
+        )
     if node.state is not NodeState.ONLINE:
         return _NOT_NOW[node.state]
     if (down := why_no_libvirt(cluster, name)) is not None and on_node(cluster, name):
@@ -169,9 +203,6 @@ def objection(cluster: Cluster, name: str) -> str | None:
         )
     if (unmet := standby_unset(node)) is not None:
         return str(unmet)
-    for migration in cluster.migrations:
-        if name in (migration.source, migration.target):
-            return f"{migration.vm} is being migrated from or to it: wait until that has ended"
     return None
 
 

@@ -88,20 +88,22 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
 
 
 async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
-    """Propose to remove the leftover constraints of several VMs."""
+    """Propose to remove the leftovers of several VMs."""
     texts = "Remove the constraints of {0}", "removing the constraints of {0}"
-    return await complete(await draft_series(context, vms, _draft_constraints_only, *texts))
+    return await complete(await draft_series(context, vms, _draft_without_recovery, *texts))
 
 
-async def _draft_constraints_only(context: Context, name: str) -> Proposal[Leftovers]:
+async def _draft_without_recovery(context: Context, name: str) -> Proposal[Leftovers]:
     cluster = context.backend.cluster
     require_readable(cluster, name)
     _require_at_rest(context, name)
-    if find_abandoned(cluster, name):
-        raise Refused(f"{name} is part of an abandoned operation, so clear it separately")
-    if not (vm := require_vm(cluster, name)).constraints:
+    vm, abandoned = require_vm(cluster, name), find_abandoned(cluster, name)
+    own = (each for each in abandoned if name in (each.resource, each.cause))
+    if any(_needs_recovery(cluster, each) for each in own):
+        raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
+    if not (vm.constraints or abandoned):
         raise Refused(f"{name} has no leftover constraints")
-    return await _draft(context, name, vm, ())
+    return await _draft(context, name, vm, abandoned)
 
 
 async def _draft(
@@ -227,6 +229,10 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
     more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
     if not (run.records or (vm and vm.constraints)):
+        if proposal.adopted and all(each.resource != name for each in run.cluster.records):
+            # They went with those of another VM of the same operation.
+            run.say(Stage.DONE, f"{name} has no leftover constraints")
+            return
         raise Refused(f"{name} has no leftover constraints")
 
     async def require_as_shown() -> None:

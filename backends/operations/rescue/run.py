@@ -92,7 +92,7 @@ def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
     if ends and source is not None and source.state is NodeState.STANDBY:
         return (
             f"{source.name} is in standby: Pacemaker would migrate {vm.id} again at once; "
-            f"end the standby first"
+            f"let it arrive, then run `vmferry unstandby {source.name}` and move it back"
         )
     return _unmet(cluster, vm, way)
 

@@ -52,7 +52,7 @@ async def test_a_constraint_counts_only_until_it_expires(
 
         await make(backend, kind, "web1", journal, node="bravo", lifetime_s=86400)
         constraints = found(backend, "web1").constraints
-        assert "already" in plan_change(backend.cluster, kind, "web1", "bravo")
+        assert "already" in plan_change(backend.cluster, kind, "web1", "bravo", 86400)
         assert len(plan_change(later(), kind, "web1", "bravo").steps) == 2
         await make(backend, lift, "web1", journal)
         assert "expired" in past_actions(journal, later())[0].why_not

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+import math
+
 import pytest
 
 from backends.analysis.op_history import calls
@@ -23,6 +26,7 @@ from backends.operations.resume import resume
 from backends.operations.runner import run_proposal
 from support.operations.acts import make_change
 from support.operations.scene import boots, calm, rebooted, running_on
+from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
@@ -290,3 +294,21 @@ async def test_a_lost_node_does_not_prevent_the_cleanup_on_the_others() -> None:
     nodes = (replace(n, state=NodeState.OFFLINE) if n.name == "bravo" else n for n in cluster.nodes)
     change = plan_change(replace(cluster, nodes=tuple(nodes)), ChangeKind.CLEANUP, "web1")
     assert [step.node for step in change.steps if step.until == Outcome.PROBED] == ["alpha"]
+
+
+async def test_a_stop_that_hangs_is_cut_short_by_a_power_off(journal: Journal) -> None:
+    async with calm() as backend:
+        guest = backend.world.guest("web1")
+
+        def hang(progress: Progress) -> None:
+            if progress.stage is Stage.FOLLOWING:
+                backend.world.advance(1)
+                guest.activity.left_s = math.inf
+
+        stop = planned(backend, ChangeKind.STOP, "web1")
+        stopping = asyncio.create_task(make_change(backend, stop, journal, hang))
+        await until(lambda: found(backend, "web1").state is VMState.STOPPING, "stopping")
+        await make(backend, ChangeKind.POWER_OFF, "web1", journal)
+        await stopping
+        assert "virsh -c qemu:///system destroy web1" in written(backend)
+        assert found(backend, "web1").state is VMState.STOPPED

@@ -15,7 +15,7 @@ from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.fixes.proposal import propose_fixes
 from backends.operations.fixes.rules import vm_fixes
-from backends.operations.move.clear import propose_clear
+from backends.operations.move.clear import propose_clear, propose_clears
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import clear, evacuate, next_start, rescue
@@ -128,3 +128,12 @@ async def test_evacuation_names_records_of_a_killed_evacuation(backend, journal,
     proposal = await propose_evacuation(Context(backend, Journal(tmp_path / "colleague")), "alpha")
     assert f"vmferry clear {first}" in " ".join(proposal.warnings)
     assert f"vmferry clear {first}" in (await confirm_and_run(proposal))[-1].text
+
+
+async def test_the_vms_of_a_killed_evacuation_are_cleared_together(backend, journal, tmp_path):
+    vms = [*await kill_evacuation(backend, journal)]
+    proposal = await propose_clears(Context(backend, Journal(tmp_path / "colleague")), vms)
+    assert len(proposal.plan) > 1
+    await confirm_and_run(proposal)
+    assert not backend.cluster.records
+    assert not any(backend.cluster.vm(vm).constraints for vm in vms)

@@ -9,7 +9,11 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
+from backends.model.change import ChangeKind
 from backends.model.cluster import NodeState
+from backends.model.replace import replace
+from backends.operations.change.batch import propose_changes
+from backends.operations.change.rules import plan_change
 from backends.operations.rescue.proposal import abort_or_recover
 from backends.operations.rescue.steps import RescueMode
 from support.operations.scene import boots, calm, place, typed
@@ -20,9 +24,11 @@ from tui.actions.balance import BalanceAction
 from tui.actions.checklist import ChecklistAction
 from tui.actions.clear import ClearAction
 from tui.actions.evacuation import EvacuateAction
+from tui.actions.plan_editor import PlanEditor
 from tui.actions.rescue import RescueAction
 from tui.actions.tuning import SpeedAction
 from tui.actions.unstandby import EndStandbyAction
+from tui.session.runner import RunningAction, running_action
 from widgets.base.selection import Selection
 
 VM = Selection(vm="web1")
@@ -227,3 +233,31 @@ async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     assert "gitlab" in text(await table.confirm())
     assert place(backend, "gitlab") != home and boots(backend) == before
     assert not table.ui.alarms
+
+
+async def test_an_evacuation_is_planned_once_the_queued_move_has_arrived(table, backend) -> None:
+    target = elsewhere(backend, "web1")
+    table.moving.dropped(("web1",), target)
+    (await table.proposal()).enter.then()
+    EvacuateAction(table.runner, table.queue, table.doctor).begin(Selection(node=target))
+    proposal = await table.proposal()
+    assert place(backend, "web1") == target
+    assert proposal.typed or proposal.enter
+
+
+async def test_a_rolling_reboot_reserves_the_nodes_but_not_the_vms(table) -> None:
+    table.runner.under_way.append(RunningAction((), "", "", whole_node=True, reboots_nodes=True))
+    assert table.queue.objection_to_change(["web1"]) is None
+    assert table.queue.objection_to_change(["alpha"])
+
+
+async def test_a_batch_blocks_neither_moves_nor_the_fix_of_another_vm(table, backend) -> None:
+    stops = {vm: plan_change(backend.cluster, ChangeKind.STOP, vm) for vm in ("web1", "web2")}
+    batch = await propose_changes(table.runner.context, stops)
+    table.runner.under_way.append(running_action(batch))
+    assert table.queue.objection() is None
+    for vm, is_refused in (("web1", True), ("mail", False)):
+        dialog = PlanEditor(table.runner).dialog(replace(batch, fixable=(vm,)), print)
+        *_, fix = dialog.row_actions([vm])
+        fix.act(print)
+        assert ("vmferry is still" in text(await table.proposal())) is is_refused

@@ -307,7 +307,7 @@ async def test_vms_are_offered_the_way_home_after_a_failover(
         await operator.until_sees("3 VMs move live")
 
 
-async def test_evacuate_and_take_back_say_why_they_cannot(
+async def test_take_back_says_why_it_cannot_and_evacuate_why_it_waits(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
@@ -318,7 +318,8 @@ async def test_evacuate_and_take_back_say_why_they_cannot(
         colleague_moves(operator, "web1", "bravo")
         await operator.until(lambda: bool(backend.cluster.migrations), "migrating")
         await operator.press("e")
-        await operator.until_sees("web1 is being migrated")
+        await operator.until_sees("once the running moves have ended")
+        await operator.until_sees("Move the others")
 
 
 async def test_the_best_target_is_marked_while_carrying(

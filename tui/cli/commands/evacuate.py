@@ -7,13 +7,12 @@ from functools import partial
 import click
 
 from backends.backend import Backend
-from backends.model.cluster import Cluster, NodeState
+from backends.model.cluster import NodeState
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.model.text import all_of
 from backends.operations.core.proposal import AnyProposal
-from backends.operations.core.steps import STUCK_AFTER_S, require_node
-from backends.operations.core.waiter import Waiter
+from backends.operations.core.steps import require_node
+from backends.operations.evacuation.plan import wait_until_plannable
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import (
     EvacuationPlan,
@@ -84,8 +83,7 @@ async def _evacuate(
     backend = cli.backend
     require_node(backend.cluster, node)
     await cli.prepare()
-    if not cli.given.dry_run:
-        await _wait_for_migrations(cli, node)
+    await wait_until_plannable(backend, node, cli.printer.print_text)
     cluster = backend.cluster
     if require_node(cluster, node).state is NodeState.STANDBY and not on_node(cluster, node):
         if leftovers := "; ".join(describe_leftovers(cluster, node)):
@@ -161,15 +159,3 @@ def _standing_words(backend: Backend, node: str) -> str:
         return f"the state of {node} is not known"
     still = ", ".join(vm.id for vm in on_node(cluster, node))
     return f"still on {node}: {still}" if still else f"nothing is left on {node}"
-
-
-async def _wait_for_migrations(cli: Invocation, node: str) -> None:
-    """Wait for the migrations from and to the node, whose ends decide which VMs have to leave."""
-
-    def list_migrating(cluster: Cluster) -> list[str]:
-        return [each.vm for each in cluster.migrations if node in (each.source, each.target)]
-
-    if vms := list_migrating(cli.backend.cluster):
-        cli.printer.print_text(f"waiting for the migration of {all_of(vms)}")
-        waiter = Waiter(cli.backend)
-        await waiter.until(lambda now: not list_migrating(now), within_s=STUCK_AFTER_S, idle=True)
