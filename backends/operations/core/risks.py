@@ -28,8 +28,18 @@ def list_known_risks(safeguards: Safeguards) -> tuple[Risk, ...]:
     for each in safeguards.vms:
         if not each.protect or safeguards.doubt:
             risks.append(Risk(each.vm, each.vm))
-        risks += (Risk(each.vm, name) for name in each.dependents)
+        safe = _list_safe_companions(safeguards, each.vm)
+        risks += (Risk(each.vm, name) for name in each.dependents if name not in safe)
     return tuple(risks)
+
+
+def _list_safe_companions(safeguards: Safeguards, vm: str) -> tuple[str, ...]:
+    """Return the VMs that migrate with this one and outlive its failure. No plan warns of them, but
+    any new order in which it comes first would have them stopped."""
+    for companions in safeguards.companions:
+        if vm in companions.primaries and vm not in dict(companions.losses):
+            return companions.vms
+    return ()
 
 
 def require_known_risks(
