@@ -33,10 +33,17 @@ def check_write(trial: Trial, process: Process, before: set[str], after: set[str
     ids = set(map(get_id, after))
     colleagues = trial.set_by_hand - trial.set_by_vmferry
     for setting in sorted((before - after) & colleagues):
-        if get_id(setting) not in ids:
+        if get_id(setting) not in ids and not _is_still_in_force(trial, setting):
             what = f"{process} removed a colleague's {get_id(setting)}"
             if not trial.ledger.accept(_excuse_removal(trial, process, setting), what):
                 yield what
+
+
+def _is_still_in_force(trial: Trial, setting: str) -> bool:
+    """Tell whether this is a maintenance mode that lasts under another id. Pacemaker's tools write
+    it into the record of a hold, from where vmferry has to move it."""
+    guests = [trial.state.all_guests[vm] for vm in find_owners(trial.state, [setting])]
+    return "name=maintenance" in setting and any(guest.maintenance for guest in guests)
 
 
 def _excuse_write(
@@ -153,7 +160,7 @@ def check_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[st
     said = check.output["stdout"].partition("|")[0]
     if left and (check.code == 0 or (concerned and not any(name in said for name in concerned))):
         yield f"`check` does not tell of what is left: {_join_ids(left)}"
-    for vm in sorted(concerned.intersection(list_held_down(state))):
+    for vm in sorted(concerned.intersection(list_held_down(state)) - trial.held_on_purpose):
         limit = Limit.HARMFUL_START if (vm, state.guests[vm].boots) in trial.spared else None
         limit = Limit.ABANDONED_HOLD if trial.awaits_colleague else limit
         what = f"what is left keeps {vm} down"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB
 from simulation.clusters import split_replicas
-from simulation.obstacles import VMFERRY
+from simulation.obstacles import ORDERS, VMFERRY
 from simulation.witness import copying
 
 if TYPE_CHECKING:
@@ -248,6 +248,11 @@ def _guest_ends(vm: str) -> Disturbance:
     return Disturbance(_type(f"virsh destroy {vm}"), Blame.ITS_OWN, touches=vm)
 
 
+def _stop_other(trial: Trial) -> None:
+    trial.type_by_hand("crm_resource -r {other} -m -p target-role -v Stopped")
+    trial.referee.expect_stop(trial.roles.other)
+
+
 def _overtaken(trial: Trial) -> None:
     """A colleague's copy is well under way when the answer comes."""
     trial.type_by_hand(_MOVE_OTHER)
@@ -292,9 +297,9 @@ DISTURBANCES = {
     "replica-lures": Disturbance(_lure, Blame.ITS_OWN, touches="{vm}"),
     "snapshot-taken": Disturbance(_take_snapshot, Blame.ITS_OWN, _at(Moment.PLANNED)),
     "backup-begins": Disturbance(_back_up, Blame.ITS_OWN, _can_back_up, "{vm}", spares_others=True),
-    "hand-adds-order": Disturbance(_add_order, Blame.ITS_OWN, _at(Moment.PLANNED)),
+    "hand-adds-order": Disturbance(_add_order, Blame.ITS_OWN, _at(Moment.PLANNED), ORDERS),
     "hand-brings-other": _by_hand("crm_resource --move -r {other} -N {source}", "{other}"),
-    "hand-stops-other": _by_hand("crm_resource -r {other} -m -p target-role -v Stopped", "{other}"),
+    "hand-stops-other": Disturbance(_stop_other, Blame.ITS_OWN, _always, "{other}"),
     "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}", "{vm}"),
     "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}", "{vm}"),
     "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false", "{vm}"),

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from backends.clusters.simulated.state import Stage
 from simulation.excuses import Limit, Reason
 from simulation.foresight import foresee
-from simulation.obstacles import VMFERRY
+from simulation.obstacles import ORDERS, VMFERRY
 from simulation.operations import has_booted
 from simulation.witness import BLIND_S, FENCED, STOPPED, Harm, Witness, find_owners, find_tied
 
@@ -67,7 +67,7 @@ def _list_left_behind(trial: Trial, process: Process) -> list[str]:
 
 
 def _find_scope(trial: Trial, process: Process) -> set[str]:
-    """Return the VMs and nodes on which the goal depends, and `VMFERRY`."""
+    """Return the names of all that the goal depends on, as an `Obstacle` has them."""
     state, operation = trial.state, trial.operation
     stages = _play_bare_commands(trial, trial.outset)
     named = {name for word in process.words for name in word.split(",")}
@@ -85,7 +85,12 @@ def _find_scope(trial: Trial, process: Process) -> set[str]:
             nodes |= witness.visited[vm]
     if operation.needs_all_nodes or trial.has_lost_quorum:
         nodes |= state.hosts.keys()
-    return {VMFERRY, *vms, *nodes}
+    scope = {VMFERRY, *vms, *nodes}
+    has_companion = any(guest.colocated_with == trial.roles.vm for guest in state.guests.values())
+    takes_companion = has_companion and any(trial.roles.vm in stage.moved for stage in stages)
+    if operation.deletes_orders or takes_companion:
+        scope.add(ORDERS)
+    return scope
 
 
 def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:

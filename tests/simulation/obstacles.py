@@ -10,6 +10,9 @@ from simulation.witness import Witness, copying
 
 VMFERRY = "vmferry"
 """Stands for the program and its commands, on which every goal depends."""
+ORDERS = "orders"
+"""Stands for the orders of the VM. A new one is only in the way of an operation that would delete
+it, or that moves a colocated VM along, which a failed migration would then stop."""
 EXPLAINS_FOR_S = 150.0
 """Enough for a libvirt to return, and for vmferry to give up. The time of copies does not count."""
 
@@ -17,7 +20,7 @@ EXPLAINS_FOR_S = 150.0
 @dataclass
 class Obstacle:
     names: set[str]
-    """The VMs and nodes that were touched, or `VMFERRY`."""
+    """The VMs and nodes that were touched, `VMFERRY` or `ORDERS`."""
     spares_others: bool
     """Whether an evacuation still has to move the other VMs."""
     at: float

@@ -45,6 +45,7 @@ class Operation:
     has_queue: bool = False
     """Whether it empties the source VM by VM, so that one that has to wait holds up no other."""
     fences_source: bool = False
+    deletes_orders: bool = False
 
 
 def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
@@ -409,7 +410,9 @@ OPERATIONS = {
     "adopt": Operation(
         "adopt {vm}", _is_adopted, _RESOURCE, _without_resource, needs_all_nodes=True
     ),
-    "release": Operation("release {vm}", _is_released, _RESOURCE, needs_all_nodes=True),
+    "release": Operation(
+        "release {vm}", _is_released, _RESOURCE, needs_all_nodes=True, deletes_orders=True
+    ),
     "undo": Operation(
         "undo",
         _is_on("source"),

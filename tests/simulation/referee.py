@@ -157,7 +157,10 @@ class Referee:
         self, reason: Reason | Limit, event: str, vms: Iterable[str], lasts: Callable[[], object]
     ) -> None:
         for vm in vms:
-            if (boot := self._witness.boots[vm]) is not None:
+            boot, guest = self._witness.boots[vm], self._state.all_guests[vm]
+            if boot is None and guest.has_died and reason is Reason.FOLLOWER:
+                boot = guest.boots + 1  # Its own recovery may come before that of the first VM.
+            if boot is not None:
                 harm = Harm(vm, STOPPED, boot)
                 self._ledger.grant(Excuse(reason, event, harm, self._state.now, lasts))
 
@@ -221,6 +224,11 @@ class Referee:
 
         if before is not None and before.state.version != state.version:
             self._excuse_future(Limit.RACE, unseen[0].name, list_other_harm)
+
+    def expect_stop(self, vm: str) -> None:
+        """Excuse the stop that a colleague has asked for, even if a hold delays it."""
+        lasts = partial(self._is_delayed, vm)
+        self._excuse_stops(Reason.UNPREVENTABLE, "a colleague's stop", [vm], lasts)
 
     def lose_supervisor(self) -> None:
         """Excuse the preventable harm for which vmferry had no time before it was ended."""

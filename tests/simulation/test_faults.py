@@ -217,6 +217,11 @@ FAULTS_WITH_A_CASE = {
         f"1 migrate {OPEN_PLAN} hand-adds-order@1 copy-fails@1",
         "db was to be stopped",
     ),
+    "a new order endangers a companion without a new plan": (
+        {"operations.core.run.require_known_risks": lambda *_: None},
+        f"1 migrate-tied {OPEN_PLAN} hand-adds-order@1 copy-fails@10",
+        "web2 was to be stopped",
+    ),
     "a refresh does not hold a new dependent": (
         {"operations.change.proposal.hold_new_bystanders": _keep_plan},
         f"1 refresh {OPEN_PLAN} hand-adds-order@1",

@@ -131,7 +131,7 @@ class Trial:
         """When the operation's goal last held."""
         self._has_passed_milestone = self.operation.milestone is None
         self._removed_by_hand: set[str] = set()
-        self._held_on_purpose: set[str] = set()
+        self.held_on_purpose: set[str] = set()
         self._downtime = Downtime(self.witness)
         self._connections: list[Connection] = []
         self._tasks: list[asyncio.Task[None]] = []
@@ -262,7 +262,7 @@ class Trial:
                 self.obstacles.tick()
                 self._look()
             if self.list_running():
-                self._complain(self._downtime.measure(self._held_on_purpose))
+                self._complain(self._downtime.measure(self.held_on_purpose))
             if (now := doings(self.state)) != self._doings:
                 self._doings = now
                 self._reach(Moment.WAITING, ", ".join(sorted(now)) or "at rest")
@@ -444,15 +444,23 @@ class Trial:
             if not conduct.is_resuming:
                 conduct.changed ^= before ^ after
             self._removed_by_hand -= after
-            self.set_by_vmferry |= after - before
+            moved = set(filter(self._is_colleagues_maintenance, after - before))
+            self.set_by_hand |= moved
+            self.set_by_vmferry |= after - before - moved
             self.anchors = self.anchors & after | {*checkers.find_anchors(self, after - before)}
             self._note_holds(filter(self.is_purpose, after - before))
             self._complain(checkers.check_write(self, process, before, after))
         return result
 
+    def _is_colleagues_maintenance(self, setting: str) -> bool:
+        """Tell whether this carries on a maintenance mode set by hand. A hold has `TRUE`."""
+        words = "name=maintenance value=true"
+        vms = find_owners(self.state, [each for each in self.set_by_hand if words in each])
+        return words in setting and bool(find_owners(self.state, [setting]) & vms)
+
     def _note_holds(self, intended: Iterable[str]) -> None:
         holds = (each for each in intended if "name=maintenance" in each)
-        self._held_on_purpose |= find_owners(self.state, holds)
+        self.held_on_purpose |= find_owners(self.state, holds)
 
     # What disturbances do
 
