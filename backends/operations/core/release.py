@@ -93,6 +93,8 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
         hold.resource not in probed and prevents_failover(cluster, hold.resource, release.source)
         for hold in release.holds
     )
+    if guard and evidence.overlooked is not None:
+        yield f"start {guard.vm}, although {evidence.overlooked}"
     yield from _list_unfenced(cluster, actions)
     if guard and (vm := cluster.vm(guard.vm)) and vm.node is not None and not vm.is_disabled:
         own = [action for action in actions if action.resource == vm.id]
@@ -110,8 +112,6 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     for action in actions:
         if why := why_migration_fails(cluster, action):
             yield f"{action}, and {why}"
-    if guard and evidence.overlooked is not None:
-        yield f"start {guard.vm}, although {evidence.overlooked}"
     if evidence.move_fault is not None:
         yield f"{find_moves(cluster, actions)[0]}, and {evidence.move_fault}"
     for start, doubt in evidence.start_doubts:
@@ -169,7 +169,9 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
     evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
     acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))
     verdict = judge_release(release, await backend.wait_for_libvirt(acting), evidence)
-    if isinstance(verdict, Go):
+    guarded = backend.cluster.vm(release.guard.vm) if release.guard else None
+    # If only libvirt has found the guest, the nodes may show why. The operator has to fix that.
+    if isinstance(verdict, Go) or (guarded and guarded.found_on):
         evidence = await _ask_nodes(backend, release, evidence)
         verdict = judge_release(release, backend.cluster, evidence)
     if enabling and isinstance(verdict, Go):

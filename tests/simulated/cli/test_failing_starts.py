@@ -132,9 +132,10 @@ async def test_a_resource_that_starts_first_may_provide_what_is_missing(site):
         assert (await find_losses(backend, ["web1"], [bridge, move])).refusal
 
 
-@pytest.mark.parametrize(("lacking", "is_kept"), [("alpha", True), ("bravo", False)])
+@pytest.mark.parametrize("target", ["alpha", "charlie"])
+@pytest.mark.parametrize(("lacking", "is_named"), [("alpha", True), ("bravo", False)])
 async def test_a_guard_stays_while_the_guest_runs_without_its_file(
-    site, monkeypatch, lacking, is_kept
+    site, monkeypatch, lacking, is_named, target
 ):
     """The agent takes such a guest for stopped."""
     answer_on(monkeypatch, lacking, "definition file", ProbeResult(3))
@@ -142,7 +143,7 @@ async def test_a_guard_stays_while_the_guest_runs_without_its_file(
     site.backend.world.state.touch(site.guest)
 
     async def predict(*_):
-        return (Action(ActionKind.START, "web1", target="alpha"),)
+        return (Action(ActionKind.START, "web1", target=target),)
 
     monkeypatch.setattr(release, "_predict", predict)
     guard = release.Guard("web1", "bravo", "alpha", must_stay=False)
@@ -150,6 +151,6 @@ async def test_a_guard_stays_while_the_guest_runs_without_its_file(
         verdict = await release.examine_release(
             backend, release.Release([Hold("web1", None)], guard=guard)
         )
-        assert (FILE in getattr(verdict, "why", "")) == is_kept
+        assert (FILE in getattr(verdict, "why", "")) == is_named
         nameless = replace(backend.cluster.vm("web1"), domain=None)
-        assert bool(await why_overlooked(backend, nameless)) == is_kept
+        assert bool(await why_overlooked(backend, nameless)) == is_named
