@@ -99,7 +99,7 @@ async def propose_evacuation(
     if proposal.overview and (short := describe_shortages(proposal.overview.memory)):
         remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
         fallback = replace(fallback, effects=(*fallback.effects, remark))
-    if (why := proposal.facts.refusal) is not None and fallback.refusal is None:
+    if (why := proposal.refusal) is not None and fallback.refusal is None:
         fallback = replace(fallback, warnings=(f"a standby is refused: {why}", *fallback.warnings))
     return replace(proposal, fallback=fallback)
 

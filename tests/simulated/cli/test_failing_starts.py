@@ -154,3 +154,11 @@ async def test_a_guard_stays_while_the_guest_runs_without_its_file(
         assert (FILE in getattr(verdict, "why", "")) == is_named
         nameless = replace(backend.cluster.vm("web1"), domain=None)
         assert bool(await why_overlooked(backend, nameless)) == is_named
+
+
+def test_a_broken_file_does_not_refuse_the_live_part_of_an_evacuation(site):
+    site.break_file()
+    ended = site.run("evacuate alpha --yes")
+    said = " ".join((ended.out + ended.err).split())
+    assert f"a standby is refused: {REFUSAL}" in said
+    assert (ended.code, site.guest.host) == (1, "alpha")
