@@ -76,10 +76,10 @@ def test_its_json_is_the_plan_that_the_act_itself_tells_first(
 @pytest.mark.parametrize(
     ("act", "code"),
     [
-        ("migrate web1 alpha", 4),
+        ("migrate web1 alpha", 0),
         ("migrate staging bravo", 4),
         ("migrate nosuch bravo", 2),
-        ("abort web1", 4),
+        ("abort web1", 0),
         ("abort nosuch", 2),
         ("clear web1", 0),
         ("clear nosuch", 2),
