@@ -7,7 +7,7 @@ import pytest
 
 from backends.clusters.live import watcher
 from backends.model.cluster import NodeState
-from backends.model.errors import Unreachable
+from backends.model.errors import TimedOut, Unreachable
 from backends.model.replace import replace
 from support.core.clusters import NODES, make_cluster
 
@@ -15,17 +15,22 @@ from support.core.clusters import NODES, make_cluster
 @pytest.fixture
 def scene(monkeypatch):
     """Return a watcher whose nodes report the values in `quorum`. Other nodes are unreachable."""
-    hosts = {node.name: SimpleNamespace(name=node.name) for node in NODES}
-    scene = SimpleNamespace(quorum={}, shown=[], entry=hosts["charlie"], delays=[])
+    pace = SimpleNamespace(factor=1)
+    hosts = {
+        node.name: SimpleNamespace(name=node.name, pace=pace, answered_bytes=0) for node in NODES
+    }
+    scene = SimpleNamespace(quorum={}, shown=[], entry=hosts["charlie"], delays=[], silent=())
 
     async def fetch_state(host, *_):
+        if host.name in scene.silent:
+            raise TimedOut("no answer")
         if host.name not in scene.quorum:
             raise Unreachable("no route to host")
         nodes = (n if n.name == host.name else replace(n, state=NodeState.UNCLEAN) for n in NODES)
         cluster = replace(make_cluster(nodes=tuple(nodes)), quorum=scene.quorum[host.name])
         if scene.delays:
             await scene.delays.pop().wait()
-        return SimpleNamespace(host=host.name, cluster=cluster, proven=True)
+        return SimpleNamespace(host=host.name, cluster=cluster, status=cluster, proven=True)
 
     monkeypatch.setattr(watcher, "fetch_state", fetch_state)
     monkeypatch.setattr(watcher, "ask_node_names", lambda *_: asyncio.sleep(0))
@@ -52,3 +57,14 @@ async def test_late_answer_of_the_minority_does_not_undo_the_switch(scene):
     arrival.set()
     await late
     assert [each.host for each in scene.shown] == ["charlie", "bravo", "bravo"]
+
+
+async def test_read_that_times_out_is_repeated_on_another_node(scene):
+    scene.quorum = {"charlie": True, "bravo": True}
+    await scene.watcher.open(scene.entry)
+    scene.silent = ("charlie",)
+    await scene.watcher.read_now()
+    assert scene.shown[-1].host == scene.watcher.host.name == "bravo"
+    scene.silent = ("charlie", "bravo")
+    with pytest.raises(TimedOut):
+        await scene.watcher.read_now()
