@@ -108,9 +108,9 @@ def _change_constraint(state: State, change: Element) -> list[Guest]:
     name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
     if change.get("operation") == "delete":
         return delete(state, Element(_LOCATION, id=name))
-    if name.startswith("cli-prefer-") and change[0].tag == "rule":  # It gets a lifetime.
+    if name.startswith("cli-") and change[0].tag == "rule":  # It gets a lifetime.
         constraints = Element("constraints")
-        vm = name.removeprefix("cli-prefer-")
+        vm = next(each.vm for each in state.constraints if each.id == name)
         SubElement(constraints, _LOCATION, id=name, rsc=vm).append(change[0])
         return _preferences(state, constraints) or []
     wanted = change if change.get("operation") == "create" else change[0]

@@ -34,6 +34,8 @@ def plan_constraint(request: Request) -> Change | str:
         return reason  # It would move once it is managed again, and nobody would protect it.
     if request.kind is ChangeKind.PREFER and _is_preferred_as_asked(request, node):
         return f"{vm.id} already prefers {node}"
+    if request.kind is ChangeKind.BAN and lasts_as_asked(request, ConstraintKind.BAN, node):
+        return f"{vm.id} is already banned from {node}"
     return plan(request.cluster, vm, node, request.lifetime_s)
 
 
@@ -46,9 +48,20 @@ def _would_move(vm: VM, kind: ChangeKind, node: str) -> bool:
 def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Keep a VM from a node."""
     old = _having(vm, ConstraintKind.BAN, node)
-    if any(_holds(cluster, each) for each in old):
-        return f"{vm.id} is already banned from {node}"
     new = Constraint(f"cli-ban-{vm.id}-on-{node}", vm.id, node, ConstraintKind.BAN)
+    if any(_holds(cluster, each) for each in old):
+        # Only the lifetime changes. Between two bans, the VM could return.
+        end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
+        renewal = _overwrite(replace(new, expires=end))
+        return Change(
+            ChangeKind.BAN,
+            (renewal,),
+            (),
+            vm.id,
+            vm.node or "",
+            lifetime_s=lifetime_s,
+            replaces=(new.id,),
+        )
     ban = Step(commands.ban(vm.id, node, _duration(lifetime_s)), Outcome.AWAY, node)
     steps, undo = (*map(_lift, old), ban), (_lift(new),)
     return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)

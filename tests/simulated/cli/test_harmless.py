@@ -115,6 +115,16 @@ def test_a_preference_replaces_a_constraint_and_undo_restores_it(vmferry, earlie
     assert not rebooted(backend, before)
 
 
+def test_a_ban_gets_another_lifetime(vmferry):
+    backend, ends = calm(), []
+    for lifetime in ([], ["--for", "1h"], ["--for", "2d"]):
+        ended = vmferry("ban", "web1", "bravo", *lifetime, "--yes", on=backend)
+        assert ended.code == 0, ended.err
+        [ban] = backend.world.cluster().vm("web1").constraints
+        ends.append(ban.expires)
+    assert ends[0] is None and ends[1] < ends[2]
+
+
 def test_the_dry_run_of_an_evacuation_waits_for_an_arriving_vm(vmferry):
     backend = calm()
     begin_copy(backend, "web2", "charlie")

@@ -1,0 +1,28 @@
+"""An operator changes a ban or a preference that is already there."""
+
+import pytest
+
+from support.engine.operator import DONE
+
+pytestmark = pytest.mark.variant
+
+
+def constraints(lab):
+    return lab.run("alpha", "cibadmin", "--query", "--scope", "constraints").stdout
+
+
+def test_a_ban_and_a_preference_are_replaced(operator, aftermath, lab):
+    for line, expires in (
+        ("ban web2 bravo --for 1h", True),
+        ("ban web2 bravo --for 2d", True),
+        ("ban web2 bravo", False),
+        ("prefer web2 charlie --for 2d", True),
+        ("prefer web2 bravo", False),
+    ):
+        before = constraints(lab)
+        operator.run(*line.split(), "--yes").expect(DONE)
+        assert constraints(lab) != before, line
+        assert ("date_expression" in constraints(lab)) == expires, line
+    assert lab.where("web2") == "bravo"
+    operator.run("prefer", "web2", "bravo", "--lift", "--yes").expect(DONE)
+    aftermath.check()
