@@ -65,6 +65,7 @@ _MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{workers.SCRIPT}")
 _NODE_WITHIN_S = 10.0
 _EXPLAINED_WITHIN_S = 5.0
 _ALIVE_WITHIN_S = 1.0
+_RECONNECTED_WITHIN_S = 5.0
 
 
 def load_client() -> type[LibvirtClient] | None:
@@ -114,6 +115,7 @@ class Watcher:
         self._wants_events = wants_events
         self._position = position
         self._wake = asyncio.Event()
+        self._has_new_view = asyncio.Event()
         self._is_memory_due = asyncio.Event()
         self._has_other_guests = False
         """Whether domains have come or gone since the memory was read."""
@@ -129,6 +131,24 @@ class Watcher:
     def wake(self) -> None:
         """Sample now, because something happened on the node."""
         self._wake.set()
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether libvirt did not run at the last attempt to connect. One that hangs does run."""
+        status = self.view.hypervisor
+        return status.state is HypervisorState.DOWN and not status.is_late
+
+    async def reconnect(self) -> None:
+        """Try a stopped libvirt again now, and wait for the result. A package update stops it for
+        less time than the pause between two attempts."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_RECONNECTED_WITHIN_S * self._host.pace.factor):
+                for _ in range(2):  # the first result may be of an attempt that began earlier
+                    if not self.is_stopped:
+                        return
+                    self._has_new_view.clear()
+                    self.wake()
+                    await self._has_new_view.wait()
 
     async def job(self, domain: str) -> Job | None:
         """The outgoing migration job of a domain; `None` if nothing is known."""
@@ -388,4 +408,5 @@ class Watcher:
         self._sample = sample
         shown = meminfo.corrected(sample, self._memory) if sample is not None else None
         self.view = NodeSample(hypervisor, shown)
+        self._has_new_view.set()
         self._changed()

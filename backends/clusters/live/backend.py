@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import cached_property
 from pathlib import Path
@@ -203,6 +203,13 @@ class LiveBackend(Backend):
         for watcher in self._watchers.values():
             watcher.wake()
         await self._pacemaker_watcher.catch_up()
+
+    async def wait_for_libvirt(self, nodes: Collection[str | None]) -> Cluster:
+        watchers = (watcher for node, watcher in self._watchers.items() if node in nodes)
+        if stopped := [watcher for watcher in watchers if watcher.is_stopped]:
+            await asyncio.gather(*(watcher.reconnect() for watcher in stopped))
+            self._publish()
+        return await super().wait_for_libvirt(nodes)
 
     async def list_domains(self, node: str) -> frozenset[str] | None:
         watcher = self._watchers.get(node)
