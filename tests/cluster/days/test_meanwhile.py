@@ -96,12 +96,16 @@ def test_a_backup_on_another_node_does_not_delay_an_evacuation(site, operator, a
 
 @pytest.mark.variant
 def test_a_vm_whose_backup_begins_is_evacuated_after_the_others(site, operator, aftermath, lab):
+    def list_guests():
+        return lab.run("alpha", "virsh", "list", "--name").split()
+
     to_and_fro(lab, ["app1"], "alpha")
     with operator.running("evacuate", "alpha", "--at-once=1", "--yes") as evacuation:
         with ExitStack() as backups:
             with during_first_copy(evacuation) as waiting:
                 backups.enter_context(site.backup(waiting))
-            evacuation.until(lambda: "backup" in evacuation.said.lower(), "it notices the backup")
+            evacuation.until(lambda: list_guests() == [waiting], "the others have left")
+            evacuation.until(lambda: "backup" in evacuation.said.lower(), "it names the backup")
         evacuation.end().expect(DONE)
     site.assert_evacuated("alpha")
     site.end_standby("alpha")

@@ -1,11 +1,23 @@
-"""The cluster changes between a plan and its confirmation. What is true at the write counts."""
+"""The cluster changes after a plan was made, mostly before it is confirmed. No guest is harmed."""
 
 import pytest
 
 from lab.pace import held
 from support.engine.acting import modify, to_and_fro
-from support.engine.copies import fail_copy, is_copying, order_after, rest, without_trace
-from support.engine.operator import FAILED, REFUSED
+from support.engine.aftermath import in_maintenance
+from support.engine.copies import Log, fail_copy, is_copying, order_after, rest, without_trace
+from support.engine.operator import DONE, FAILED, REFUSED
+
+
+def use_local_config(lab, vm):
+    """Give each node its own copy of the config file, and return the path. The guest restarts."""
+    config = f"/etc/{vm}.xml"
+    for node in lab.nodes:
+        lab.run(node, "cp", f"/srv/lab/vm/{vm}.xml", config)
+    lab.cluster.ask("crm_resource", "--resource", vm, "-p", "config", "-v", config)
+    rest(lab)
+    lab.wait_guest(vm)
+    return config
 
 
 def confirm_and_fail_copy(command, vm, source):
@@ -17,9 +29,7 @@ def confirm_and_fail_copy(command, vm, source):
 
 
 @pytest.mark.variant
-def test_a_vm_that_arrives_on_the_evacuated_node_survives_a_failed_copy(
-    site, operator, aftermath, lab
-):
+def test_a_vm_that_arrives_on_the_evacuated_node_survives_a_failed_copy(operator, aftermath, lab):
     with operator.planning("evacuate", "charlie") as evacuation:
         to_and_fro(lab, ["web1"], "charlie")
         confirm_and_fail_copy(evacuation, "web1", "charlie")
@@ -47,13 +57,8 @@ def test_a_new_snapshot_prevents_a_restart(site, operator, aftermath):
 
 
 @pytest.mark.variant
-def test_a_config_file_that_the_target_has_lost_prevents_a_move(site, operator, aftermath, lab):
-    config = "/etc/app1.xml"
-    for node in lab.nodes:
-        lab.run(node, "cp", "/srv/lab/vm/app1.xml", config)
-    lab.cluster.ask("crm_resource", "--resource", "app1", "-p", "config", "-v", config)
-    rest(lab)
-    lab.wait_guests()
+def test_a_config_file_that_the_target_has_lost_prevents_a_move(operator, aftermath, lab):
+    config = use_local_config(lab, "app1")
     aftermath.begin()
     with operator.planning("move", "app1", "alpha") as move:
         lab.run("alpha", "rm", config)
@@ -62,6 +67,26 @@ def test_a_config_file_that_the_target_has_lost_prevents_a_move(site, operator, 
     aftermath.check()
     assert lab.where("app1") == "charlie"
     assert config in ended.expect(REFUSED).said
+
+
+@pytest.mark.variant
+def test_a_guest_that_arrives_without_its_config_file_stays_guarded(operator, aftermath, lab):
+    config = use_local_config(lab, "web1")
+    aftermath.begin()
+    log = Log(lab)
+    with operator.running("move", "web1", "bravo", "--yes") as move:
+        with held(lab, "web1"):
+            move.until(lambda: is_copying(lab, "web1"), "the copy")
+            lab.run("bravo", "mv", config, f"{config}.old")
+        move.end().expect(FAILED)
+    assert config in operator.run("abort", "web1", "--yes").expect(FAILED, REFUSED).said
+    assert in_maintenance(lab)
+
+    lab.run("bravo", "mv", f"{config}.old", config)
+    operator.run("abort", "web1", "--yes").expect(DONE)
+    aftermath.check()
+    assert lab.where("web1") == "bravo"
+    assert not log.find("start operation for web1")
 
 
 @pytest.mark.variant

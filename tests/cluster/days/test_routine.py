@@ -2,9 +2,11 @@
 
 import pytest
 
-from support.engine.acting import foreign_move
+from lab.pace import restart
+from support.engine.acting import foreign_move, modify
 from support.engine.copies import epoch, preferred, rest
 from support.engine.operator import DONE
+from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.variant
@@ -93,8 +95,21 @@ def test_a_vm_moves_while_the_third_node_is_in_standby_or_off(operator, aftermat
 
 
 def test_a_paused_guest_moves_and_stays_paused(site, operator, aftermath, lab):
+    # After a migration, this idle guest uses too little CPU time to prove that it has run since.
+    # vmferry would then ask for consent, as QEMU may crash if it has not.
+    restart(lab, "app1")
+    aftermath.begin()
     site.virsh("suspend", "app1")
     operator.run("move", "app1", "alpha", "--yes").expect(DONE)
     assert (lab.where("app1"), site.virsh("domstate", "app1").strip()) == ("alpha", "paused")
     site.virsh("resume", "app1")
     aftermath.check()
+
+
+def test_a_restart_keeps_a_vm_that_prefers_another_node_in_place(operator, aftermath, lab):
+    modify(lab, '<rsc_location id="prefer-db1" node="charlie"/>')
+    aftermath.begin()
+    operator.run("restart", "db1", "--yes").expect(DONE)
+    aftermath.expect_reboot("db1", Cause.CONFIRMED)
+    aftermath.check()
+    assert lab.where("db1") == "bravo"
