@@ -41,6 +41,7 @@ from backends.operations.core.steps import (
     ProgressCallback,
     Stage,
     require_node,
+    settled,
 )
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.boot_id import (
@@ -59,7 +60,7 @@ from backends.operations.reboot.readiness import (
     wait_until_dispensable,
 )
 from backends.operations.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
-from backends.operations.reboot.rules import voters, why_not_now
+from backends.operations.reboot.rules import is_over, voters, why_not_now
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from backends.pacemaker.config.defaults import RENAMED
 
@@ -181,6 +182,8 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     await run.require_permission(plan.commands)
     examined = backend.cluster
     await wait_until_dispensable(backend, node, report)
+    if failed := [e.resource for e in run.cluster.failures if not is_over(run.cluster, e)]:
+        await settled(backend, failed)  # Pacemaker may be about to recover them.
     await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
     if (reason := objection(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)
