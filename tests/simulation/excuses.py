@@ -51,7 +51,6 @@ class Limit(StrEnum):
     ABANDONED_HOLD = "An abandoned hold keeps a dead guest down"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     FAILED_MOVE = "A recovery removes the constraint of the failed move"
-    NEW_WEAKNESS = "No node is rebooted after a VM has lost its failover"
     PIN = "A constraint can stay after a failure"
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
 

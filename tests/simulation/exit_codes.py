@@ -111,8 +111,6 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
             continue
         if guest.activity is not None and guest.activity.stage is Stage.HELD:
             return Limit.FROZEN_MIGRATION
-        if guest.maintenance and goal is has_booted:
-            return Limit.NEW_WEAKNESS
     recent = [
         each for each in trial.after_strikes if not trial.obstacles.has_expired(each.state.now)
     ]

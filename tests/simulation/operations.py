@@ -212,8 +212,12 @@ def _runs_without_pacemaker(state: State, _roles: Roles) -> bool:
 
 
 def _is_being_probed(state: State, roles: Roles) -> bool:
-    activity = state.guests[roles.vm].activity
-    return activity is not None and activity.stage is Stage.PROBE
+    guest = state.guests[roles.vm]
+    if guest.activity is not None and guest.activity.stage is Stage.PROBE:
+        return True
+    # Where the guest does not run, a probe ends at once.
+    last = guest.history.get((roles.source, "last"))
+    return last is not None and (last.task, last.at) == ("monitor", state.now)
 
 
 def _has_left_source(state: State, roles: Roles) -> bool:

@@ -158,8 +158,8 @@ class Referee:
     ) -> None:
         for vm in vms:
             boot, guest = self._witness.boots[vm], self._state.all_guests[vm]
-            if boot is None and guest.has_died and reason is Reason.FOLLOWER:
-                boot = guest.boots + 1  # Its own recovery may come before that of the first VM.
+            if boot is None and reason is Reason.FOLLOWER:
+                boot = guest.boots + 1  # It may start before the first VM is recovered.
             if boot is not None:
                 harm = Harm(vm, STOPPED, boot)
                 self._ledger.grant(Excuse(reason, event, harm, self._state.now, lasts))
