@@ -8,7 +8,7 @@ pytestmark = pytest.mark.variant
 
 
 def constraints(lab):
-    return lab.run("alpha", "cibadmin", "--query", "--scope", "constraints").stdout
+    return lab.run("alpha", "cibadmin", "--query", "--scope", "constraints")
 
 
 def test_a_ban_and_a_preference_are_replaced(operator, aftermath, lab):
