@@ -84,6 +84,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "950 evacuate hand-moves-it@1",
         "1060 evacuate-standby copy-fails@7",
         "545 evacuate",
+        "342 evacuate hand-standby@9",
         "0 fence-test other-guest-off@1",
         "130 start hand-edits-it@1 source-leaves@4",
         "266 cleanup hand-adds-order@1 hand-stops-other@7",

@@ -35,6 +35,7 @@ from backends.operations.core.steps import (
     has_no_migration,
     note,
     require_vm,
+    settled,
 )
 from backends.operations.evacuation.latecomers import require_safe_departure
 from backends.operations.evacuation.rules import (
@@ -201,6 +202,18 @@ async def clear(run: Run, intent: EvacuationIntent) -> None:
         for vm in vms:
             await _remove_constraints(run, intent, [vm])
     await wait_for_copies(run, Stage.CLEARING)
+    if kept := _vms_with_move_constraint(run, intent):
+        await _clear_returned(run, intent, kept)
+
+
+async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[str]) -> None:
+    """Remove the constraints of the VMs that return anyway, as when their target goes into standby.
+    Those would move them again later, without protection."""
+    due = {each.resource for each in await run.backend.simulate(()) if each.target == intent.node}
+    if returning := [vm for vm in kept if vm in due]:
+        await settled(run.backend, returning)
+    if returned := [vm.id for vm in on_node(run.cluster, intent.node) if vm.id in kept]:
+        await _remove_constraints(run, intent, returned)
 
 
 async def wait_for_copies(run: Run, stage: Stage) -> None:
