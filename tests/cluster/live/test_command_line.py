@@ -90,7 +90,7 @@ def test_preview_says_reboot_and_why(settled_lab: Lab, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        (("migrate", "web1", "alpha", "--yes"), 4, "already"),
+        (("migrate", "web1", "alpha", "--yes"), 0, "nothing to do"),
         (("migrate", "web1", "bravo"), 4, "--yes"),
         (("migrate", "db1", "alpha", "--yes"), 4, "reboot"),
         (("--read-only", "migrate", "web1", "bravo", "--yes"), 4, "read-only"),
@@ -98,7 +98,7 @@ def test_preview_says_reboot_and_why(settled_lab: Lab, tmp_path: Path) -> None:
         (("migrate", "web1", "zulu", "--yes"), 2, "zulu"),
     ],
 )
-def test_what_is_refused_is_refused_with_a_sentence(
+def test_a_move_that_is_not_made_says_why(
     settled_lab: Lab, tmp_path: Path, words: tuple[str, ...], code: int, said: str
 ) -> None:
     done = vmferry(settled_lab, *words, state=tmp_path)

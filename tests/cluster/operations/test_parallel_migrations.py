@@ -10,7 +10,7 @@ import pytest
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import VmferryError
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress
 from backends.operations.move.proposal import propose_move
@@ -121,16 +121,14 @@ async def test_nothing_is_written_while_a_colleague_migrates_another_guest(
         with held(lab, "web1"):
             foreign_move(lab, "web1", "bravo")
             begun = await copied(backend, "web1")
-            with pytest.raises(Refused, match="web1"):
-                await clear(backend, "db1", journal)
+            clearing = asyncio.create_task(clear(backend, "db1", journal))
             assert begun.percent is not None
             task = await stack.enter_async_context(moving(backend, "web2", "charlie", journal))
             await copied(backend, "web1", begun.percent + 5)
             assert not any(sent.writes for sent in backend.commands.sent)
-        await task
+        await asyncio.gather(task, clearing)
         assert lab.where("web2") == "charlie" and lab.where("web1") == "bravo"
         await clear(backend, "web1", journal)
-        await clear(backend, "db1", journal)
     assert not list(journal.interrupted())
     aftermath.check()
 
