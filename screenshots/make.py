@@ -163,7 +163,7 @@ async def migrating(shot: Still) -> None:
 async def rolling_reboot(shot: Still) -> None:
     shot.app.get_default_screen().action_start("rolling_reboot")
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus, #word:focus")))
-    await shot.pilot.press(*"REBOOT", "enter")
+    await shot.pilot.press("enter")
     await shot.until(lambda: len(shot.app.screen_stack) == 1)
     while not any((each.percent or 0) > 40 for each in shot.board.cluster.migrations):
         await shot.wait(1)

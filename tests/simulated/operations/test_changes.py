@@ -279,10 +279,12 @@ async def test_an_interrupted_restart_of_a_resource_is_finished(journal: Journal
         assert backend.cluster.resource("fencing").roles
 
 
-async def test_a_group_is_not_changed_over_the_value_of_a_member(journal: Journal) -> None:
+async def test_a_change_of_a_group_keeps_the_value_of_a_member(journal: Journal) -> None:
     async with calm() as backend:
         await make(backend, ChangeKind.MAINTENANCE, "mail-ip", journal)
-        assert "mail-ip" in plan_change(backend.cluster, ChangeKind.MAINTENANCE, "mail-service")
+        await make(backend, ChangeKind.MAINTENANCE, "mail-service", journal)
+        for name in ("mail-service", "mail-ip"):
+            assert backend.cluster.resource(name).own_maintenance
 
 
 async def test_a_lost_node_does_not_prevent_the_cleanup_on_the_others() -> None:

@@ -203,7 +203,10 @@ def set_on(backend: SimulatedBackend, vm: str, name: str, value: str, *flags: st
 
 
 def restart_cache(backend: SimulatedBackend) -> None:
-    set_on(backend, "cache", "migration_transport", "tls")
+    """Have Pacemaker restart it for a cause that the configuration does not show."""
+    guest = backend.world.guest("cache")
+    guest.started_with = {**guest.parameters, "migration_transport": "unix"}
+    typed(backend, *commands.set_meta("cache", "target-role", "Started").argv)
 
 
 def copy_cache(backend: SimulatedBackend) -> None:

@@ -234,11 +234,11 @@ async def test_one_guest_may_shut_itself_down_on_a_rebooted_node(backend, journa
     assert backend.world.state.hosts[second].boots == 1 + goes_on
 
 
-@pytest.mark.parametrize(("command", "takes_word"), [(("reboot",), True), ((), False)])
-async def test_only_a_real_reboot_takes_a_typed_word(backend, journal, command, takes_word):
+@pytest.mark.parametrize("command", [("reboot",), ()])
+async def test_a_reboot_that_stops_no_guest_takes_a_plain_yes(backend, journal, command):
     plan = await plan_rolling_reboot(backend, ["charlie"], command=command)
     proposal = await propose_reboot(Context(backend, journal), plan)
-    assert bool(proposal.purpose) == takes_word
+    assert proposal.commands and not proposal.purpose
 
 
 async def test_on_fail_block_is_taken_back_after_each_move(

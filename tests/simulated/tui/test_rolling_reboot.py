@@ -64,7 +64,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
         assert said in text(proposal)
         assert "--node alpha --update on" not in text(proposal)
     assert [each.key for each in proposal.switches if each.on] == [*"3ne"]
-    await table.confirm(typed=True)
+    await table.confirm()
     assert "paused: charlie is back" in table.ui.said[-1]
     action.begin(Selection())
     await table.proposal()
@@ -83,7 +83,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     action.begin(Selection())
     assert "is left out (mail cannot migrate live" in text(await table.proposal())
     first = await table.proposal()
-    assert text(first).startswith("Reboots 2 of 3 nodes") and first.enter is None
+    assert text(first).startswith("Reboots 2 of 3 nodes") and first.typed is None
     switches = {each.key: each for each in first.switches}
     switches["1"].turn()
     assert "Reboots 1 of 3 nodes" in text(await table.proposal())
@@ -94,7 +94,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     switches["r"].turn()
     assert restarting.enter is None and restarting.typed is not None
     assert "and again when it returns" in text(restarting)
-    await table.confirm(typed=True)
+    await table.confirm()
     [alarm] = table.ui.alarms
     assert "The rolling reboot has stopped" in alarm and "charlie has not come back" in alarm
     backend.world.boot("charlie")

@@ -143,7 +143,7 @@ def test_parameters_on_migrate_to_count_for_the_doctor_and_for_tuning():
     assert own.operations["migrate_to"]["timeout"] == "7min"
     primitive = next(ResolvedConfig(etree.fromstring(cib)).primitives())
     read = read_parameters(primitive, primitive.parameters(), KNOWN)
-    assert settings(primitive, read).migrate_options == "--p2p"
+    assert settings(primitive, primitive.parameters(), read).migrate_options == "--p2p"
 
 
 def test_a_value_on_migrate_to_is_corrected_there_even_for_a_stopped_vm():
