@@ -13,6 +13,7 @@ from backends.analysis.hosts import why_cannot_host
 from backends.doctor.resources import CibResources, Resource
 from backends.domain.model import Domain
 from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, VMState
+from backends.model.distribution import Distribution, parse_os_release
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
 from backends.model.replace import replace
@@ -155,17 +156,12 @@ class CheckContext:
         facts = self.facts.get(node)
         return facts is not None and facts.error is None
 
+    def distribution(self, node: str) -> Distribution | None:
+        return parse_os_release(self.output(node, "os-release").stdout)
+
     def family(self, node: str) -> Family | None:
-        """The distribution family, from os-release(5); `None` if it is not known."""
-        words = set[str]()
-        for line in self.output(node, "os-release").lines:
-            name, _, value = line.partition("=")
-            if name in ("ID", "ID_LIKE"):
-                words.update(value.strip("\"'").split())
-        for family, names in _FAMILIES.items():
-            if words & names:
-                return family
-        return None
+        distribution = self.distribution(node)
+        return distribution.family if distribution else None
 
     def with_facts(self, facts: Mapping[str, Facts]) -> CheckContext:
         """A copy with the answers of one more round added to the earlier ones."""
@@ -176,13 +172,6 @@ class CheckContext:
                 replace(old, outputs={**old.outputs, **new.outputs}) if old is not None else new
             )
         return replace(self, facts=merged)
-
-
-_FAMILIES = {
-    Family.DEBIAN: {"debian", "ubuntu"},
-    Family.RHEL: {"rhel", "fedora", "centos", "rocky", "almalinux"},
-    Family.SUSE: {"suse", "sles", "opensuse", "opensuse-leap", "opensuse-tumbleweed"},
-}
 
 
 def cached_per_context(make: Callable[[CheckContext], T]) -> Callable[[CheckContext], T]:

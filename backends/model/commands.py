@@ -1,4 +1,4 @@
-"""The commands that change a cluster, argument by argument. They work on every distribution.
+"""The commands that change a cluster, argument by argument.
 
 Sources: crm_resource(8) and crm_standby(8) of Pacemaker 2.1, virsh(1) of libvirt 9. The operator
 sees each command before it is sent. Those that are marked as an `Edit` say what a part of a
@@ -520,8 +520,8 @@ def set_operation(vm: str, options: Mapping[str, str]) -> Command:
     """Set some options of one operation and keep the others. `id`, `name` and `interval` identify
     it.
 
-    The operation is created if the VM has none with that id. Only cibadmin can do this on every
-    distribution.
+    The operation is created if the VM has none with that id. Of Pacemaker's own tools, only
+    cibadmin can do this.
     """
     told = [f"{key}={value}" for key, value in options.items() if key not in _WHICH]
     operation = _operation(tuple(options.items()))
