@@ -14,6 +14,10 @@ LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELE
             $(if $(PROFILE),--profile $(PROFILE))
 COMMA  := ,
 
+ifdef PACEMAKER
+export VMFERRY_LAB_PACEMAKER := $(abspath $(PACEMAKER))
+endif
+
 # The first Python of a version that runs: pyenv has commands for those that are not switched on, too.
 python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/python; do \
            $$each -c '' 2>/dev/null && echo $$each && break; done)
@@ -31,11 +35,12 @@ help:
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
 	@echo '                  SUITE= one of: $(SUITES);'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid;'
+	@echo '                  PACEMAKER= a folder with compiled sources of Pacemaker, for its nodes;'
 	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
-	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=;'
+	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=; PACEMAKER=;'
 	@echo '                  PROFILE= any of: ceph,gluster,virtlockd,ipmi,links,tls'
 	@echo 'make lab-down     take that cluster down'
 	@echo 'make machines     two emulated machines with shared storage, and the board on them (root);'

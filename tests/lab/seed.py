@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cache, cib, files
+from lab import cache, cib, files, pacemaker
 from lab.network import OPERATOR, address
 from lab.releases import Root
 from lab.stacks import list_vms, twin
@@ -68,6 +68,7 @@ def fill_upper(
     _ssh(upper, node, nodes)
     _users(upper, root)
     _cluster(upper, nodes, root, stacks)
+    pacemaker.add_layer(upper, root)
     if root.capabilities.is_dir():
         shutil.copytree(root.capabilities, upper / "var/cache/libvirt/qemu/capabilities")
 
