@@ -7,6 +7,13 @@ from collections.abc import Iterable, Iterator
 from lxml import etree
 
 from backends.domain.model import Device, Disk, Interface
+from backends.domain.spelling import (
+    spell_hex,
+    spell_mac,
+    spell_number,
+    spell_source_name,
+    spell_uuid,
+)
 from backends.domain.values import select, text, texts
 from backends.model.replace import replace
 
@@ -26,12 +33,13 @@ _NAMES = {
 _IMPLICIT = frozenset(
     {"audio", "console", "controller", "hub", "memballoon", "panic", "serial", "video"}
 )
+_MOST_VCPUS_WITHOUT_IOMMU = 255
 
 
 def read_drive(disk: etree._Element) -> Disk:
     """Read a `<disk>` with its backing files."""
     drive = Disk(
-        target=text(disk, "target/@dev") or "",
+        target=(text(disk, "target/@dev") or "").removeprefix("ioemu:"),  # as libvirt does
         cache=text(disk, "driver/@cache"),
         writable=disk.find("readonly") is None,
         shareable=disk.find("shareable") is not None,
@@ -54,7 +62,7 @@ def _with_source(disk: Disk, layer: etree._Element) -> Disk:
     disk = replace(disk, kind=kind, format=text(layer, "driver/@type | format/@type"))
     if (source := layer.find("source")) is None:
         return disk
-    remote = f"{source.get('protocol', '')} {source.get('name', '')}".strip()
+    remote = f"{source.get('protocol', '')} {spell_source_name(source)}".strip()
     if not remote and kind not in ("file", "block", "dir", "volume"):
         remote = source.get("path") or _read_address(source) or kind
     hosts = source.findall("host")
@@ -85,7 +93,7 @@ def read_interface(interface: etree._Element) -> Interface:
         network=network,
         link=link,
         portgroup=text(interface, "source/@portgroup"),
-        mac=mac and mac.lower(),
+        mac=mac and spell_mac(mac),
         model=text(interface, "model/@type"),
         source=network or link or text(interface, "source/@path | source/@dev | source/@name"),
     )
@@ -117,17 +125,28 @@ def list_devices(
             model=model,
             name=text(each, _NAMES[tag]) or "" if tag in _NAMES else "",
             source=_read_source(each) if tag in ("filesystem", "hostdev") else "",
-            implicit=tag in _IMPLICIT
-            or (tag, model) == ("watchdog", "itco")
-            or (tag == "input" and each.get("type") in ("mouse", "keyboard")),
+            implicit=_is_implicit(root, each),
         )
+
+
+def _is_implicit(root: etree._Element, device: etree._Element) -> bool:
+    """Return whether libvirt may add this device to a definition that lacks it."""
+    if device.tag == "watchdog":
+        return device.get("model") == "itco"
+    if device.tag == "input":
+        return device.get("type") in ("mouse", "keyboard")
+    if device.tag == "iommu":
+        return bool(select(root, f"vcpu[. > {_MOST_VCPUS_WITHOUT_IOMMU}]"))
+    return device.tag in _IMPLICIT
 
 
 def _read_source(device: etree._Element) -> str:
     if (source := device.find("source")) is None:
         return ""
     if vendor := text(source, "vendor/@id"):  # libvirt adds the USB address at each start
-        return f"{_hex(vendor, 4)}:{_hex(text(source, 'product/@id'), 4)}"
+        return f"{spell_hex(vendor, 4)}:{spell_hex(text(source, 'product/@id'), 4)}"
+    if source.get("protocol"):
+        return spell_source_name(source)
     names = texts(source, "@dir | @file | @socket | @name | @wwpn | adapter/@name | */text()")
     return " ".join((*names, _read_address(source))).strip()
 
@@ -135,14 +154,11 @@ def _read_source(device: etree._Element) -> str:
 def _read_address(source: etree._Element) -> str:
     if (address := source.find("address")) is None:
         return ""
+    if uuid := address.get("uuid"):
+        return spell_uuid(uuid)
     if address.get("slot") is None:
-        return ":".join(str(value) for _, value in sorted(address.items()))
+        return ":".join(spell_number(str(value)) for _, value in sorted(address.items()))
     widths = {"domain": 4, "bus": 2, "slot": 2, "function": 1}
-    return "{}:{}:{}.{}".format(*(_hex(address.get(name), width) for name, width in widths.items()))
-
-
-def _hex(value: str | None, width: int) -> str:
-    try:
-        return f"{int(value or '0', 0):0{width}x}"
-    except ValueError:
-        return value or ""
+    return "{}:{}:{}.{}".format(
+        *(spell_hex(address.get(name), width) for name, width in widths.items())
+    )

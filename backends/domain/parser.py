@@ -6,7 +6,6 @@ Source: "Domain XML format" of libvirt.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from uuid import UUID
 
 from lxml import etree
 
@@ -16,6 +15,7 @@ from backends.domain.devices import list_devices, list_host_devices, read_drive,
 from backends.domain.elements import list_unchecked
 from backends.domain.features import read_features
 from backends.domain.model import Domain, Machine, StateFile, StateKind
+from backends.domain.spelling import spell_uuid
 from backends.domain.values import number_set, select, size_bytes, text, texts
 from backends.model.errors import BadAnswer
 from backends.model.huge_pages import HugePages
@@ -102,10 +102,7 @@ def parse_domain(xml: str | None) -> Domain | None:
 
 def _read_uuid(root: etree._Element) -> str | None:
     given = text(root, "uuid/text()")
-    try:
-        return str(UUID(given or ""))
-    except ValueError:
-        return given
+    return given and spell_uuid(given)
 
 
 def _read_size(root: etree._Element, tag: str) -> int | None:

@@ -175,3 +175,39 @@ def test_the_firmware_that_libvirt_chose_differs_only_by_the_place_of_its_variab
 def test_only_a_device_that_holds_data_has_state(device, has_state):
     (difference,) = compare(parse_domain(plug(LIVE, device)), parse_domain(FILE))
     assert difference.has_state == has_state
+
+
+ISCSI = "<source protocol='iscsi' name='iqn.2013-07.com.example:vms{}'><host name='san'/></source>"
+ADDRESS = "<source><address {}/></source>"
+MDEV = "c2177883-f1bb-47f0-914d-32a22e3a8804"
+
+
+@pytest.mark.parametrize(
+    ("device", "by_hand", "by_libvirt", "another"),
+    [
+        (f"<disk type='network'>{ISCSI}<target dev='vdb'/></disk>", "", "/0", "/1"),
+        (f"<hostdev type='scsi'>{ISCSI}</hostdev>", "", "/0", "/1"),
+        (DISK.replace("sda", "{}"), "ioemu:sda", "sda", "sdb"),
+        (NIC.replace("00:02", "{}"), "0:A", "00:0a", "00:a0"),
+        (f"<hostdev type='usb'>{ADDRESS}</hostdev>", "bus='001'", "bus='1'", "bus='2'"),
+        (f"<hostdev type='scsi'>{ADDRESS}</hostdev>", "unit='0xa'", "unit='10'", "unit='1'"),
+        (f"<hostdev type='pci'>{ADDRESS}</hostdev>", "slot='010'", "slot='0x08'", "slot='0x0a'"),
+        (
+            f"<hostdev type='mdev'>{ADDRESS}</hostdev>",
+            f"uuid='{MDEV.upper()}'",
+            f"uuid='{MDEV}'",
+            f"uuid='{MDEV[:-1]}5'",
+        ),
+    ],
+    ids=["iSCSI disk", "iSCSI host device", "target", "MAC", "USB", "SCSI", "PCI", "mdev"],
+)
+def test_what_libvirt_spells_differently_is_no_difference(device, by_hand, by_libvirt, another):
+    file = plug(FILE, device.format(by_hand))
+    assert losses(plug(LIVE, device.format(by_libvirt)), file) == []
+    assert losses(plug(LIVE, device.format(another)), file) != []
+
+
+@pytest.mark.parametrize(("vcpus", "differences"), [(255, 1), (256, 0)])
+def test_the_iommu_that_libvirt_adds_for_many_vcpus_is_no_difference(vcpus, differences):
+    live, file = (xml.replace(">4</vcpu>", f">{vcpus}</vcpu>") for xml in (LIVE, FILE))
+    assert len(losses(plug(live, "<iommu model='intel'/>"), file)) == differences
