@@ -181,8 +181,17 @@ def _by_resource(failures: Iterable[Failure]) -> dict[str, tuple[Failure, ...]]:
     return found
 
 
+def _without_repeats(problems: Iterable[Problem]) -> list[Problem]:
+    """Keep the first of the problems that say the same, as the state and the doctor may."""
+    first: dict[tuple[str, str | None, str | None], Problem] = {}
+    for problem in problems:
+        first.setdefault((problem.text, problem.vm, problem.node), problem)
+    return list(first.values())
+
+
 def _sorted(found: Iterable[_Problems]) -> Health:
-    problems = sorted((each for its in found for each in its), key=lambda problem: problem.order)
+    worst_first = sorted(chain.from_iterable(found), key=lambda problem: problem.order)
+    problems = _without_repeats(worst_first)
     vms: dict[str, list[Problem]] = defaultdict(list)
     nodes: dict[str, list[Problem]] = defaultdict(list)
     for problem in problems:
