@@ -51,13 +51,19 @@ class SshProcess:
     """A remote command. Its output also ends when the connection is lost: `finished` returns `None`
     then."""
 
-    def __init__(self, connection: Connection, process: Session) -> None:
+    def __init__(self, connection: Connection, process: Session, sent_at: float) -> None:
+        self.sent_at = sent_at
         self._connection = connection
         self._process = process
         self._stdout = _Announced(process.stdout)
         self._stderr = _Announced(process.stderr)
         self.stdout: Reader = self._stdout
         self.stderr: Reader = self._stderr
+
+    @classmethod
+    async def start(cls, connection: Connection, command: str) -> SshProcess:
+        sent_at = time.monotonic()
+        return cls(connection, await open_session(connection, command), sent_at)
 
     @property
     def group(self) -> int | None:

@@ -9,12 +9,16 @@ from asyncio.subprocess import PIPE, Process
 from contextlib import suppress
 from typing import Self
 
+import asyncssh
+
 from backends.aio.race import cancel
-from backends.clusters.ssh.process_io import drain
+from backends.clusters.ssh.process_io import CHUNK_BYTES, Reader, drain
 
 SESSIONS = 6
 """The operator's own shells also count towards MaxSessions, which is 10."""
 _SSH_FAILED = 255
+_REFUSAL = b"Session open refused by peer"
+_START_S = 5.0
 
 
 class ControlMaster:
@@ -52,12 +56,23 @@ class ControlMaster:
         return shlex.join(self.command("-W", f"[{host}]:{port}"))
 
     async def start(self, command: str) -> MasterSession:
+        """Raises `ChannelOpenError` if sshd refuses the session, as a direct connection does."""
         argv = (*self.command("-T"), command)
-        return MasterSession(
-            await asyncio.create_subprocess_exec(
-                *argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, start_new_session=True
-            )
+        process = await asyncio.create_subprocess_exec(
+            *argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, start_new_session=True
         )
+        session = MasterSession(process)
+        try:
+            # Either the command announces itself on stderr, or ssh complains there.
+            first_words = await session.stderr.peek(_START_S)
+        except asyncio.CancelledError:
+            session.close()
+            raise
+        if first_words.startswith(b"mux_client") and _REFUSAL in first_words:
+            await process.communicate(b"")
+            session.close()
+            raise asyncssh.ChannelOpenError(asyncssh.OPEN_CONNECT_FAILED, _REFUSAL.decode())
+        return session
 
     async def _watch(self, reader: asyncio.StreamReader) -> None:
         with suppress(OSError):
@@ -71,7 +86,8 @@ class MasterSession:
     def __init__(self, process: Process) -> None:
         assert process.stdin and process.stdout and process.stderr
         self._process = process
-        self.stdin, self.stdout, self.stderr = process.stdin, process.stdout, process.stderr
+        self.stdin, self.stdout = process.stdin, process.stdout
+        self.stderr = _PeekingReader(process.stderr)
 
     @property
     def returncode(self) -> int | None:
@@ -84,3 +100,20 @@ class MasterSession:
 
     async def wait_closed(self) -> None:
         await self._process.wait()
+
+
+class _PeekingReader:
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        self._ahead = b""
+
+    async def peek(self, within_s: float) -> bytes:
+        """Return the first output, which `read` then returns again."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(within_s):
+                self._ahead = await self._reader.read(CHUNK_BYTES)
+        return self._ahead
+
+    async def read(self, n: int, /) -> bytes:
+        chunk, self._ahead = self._ahead[:n], self._ahead[n:]
+        return chunk or await self._reader.read(n)

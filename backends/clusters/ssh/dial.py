@@ -62,11 +62,13 @@ async def dial(
     """
     credentials, host = login.credentials, way.address.host
     read_known_hosts = partial(way.known_hosts.read, credentials.host_keys)
-    may_add_key, may_get_key = True, way.proxy_command is not None
+    may_add_key, may_get_key = way.may_prompt, way.proxy_command is not None
     while True:
         client = Client(way, await asyncio.to_thread(read_known_hosts), Dialogue(login, way))
         try:
-            return await _attempt(login, way, client, through)
+            connection = await _attempt(login, way, client, through)
+            connection.set_extra_info(is_repeatable=client.dialogue.is_repeatable)
+            return connection
         except (HostKeyUnknown, HostKeyChanged) as error:
             # A ProxyCommand may write the key into a known hosts file, as that of FreeIPA does.
             if may_get_key and client.differs_from(await asyncio.to_thread(read_known_hosts)):
@@ -77,11 +79,16 @@ async def dial(
                 raise
             may_add_key = False
         except Unreachable:
-            if not client.dialogue.awaits_operator:
+            if not (client.dialogue.awaits_operator and way.may_prompt):
                 raise
             # This question needs no connection, so it can wait until somebody is back.
             if not await credentials.confirm(host, "Log in again?", "The server stopped waiting."):
                 raise abandoned(way, "the login was skipped") from None
+
+
+def is_repeatable(connection: asyncssh.SSHClientConnection) -> bool:
+    """Return whether the login of this connection can be repeated without the operator."""
+    return bool(connection.get_extra_info("is_repeatable"))
 
 
 async def _add_host_key(login: Login, way: Route, client: Client) -> bool:

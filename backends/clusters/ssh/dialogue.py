@@ -40,6 +40,11 @@ class Dialogue:
         self.was_declined = False
         self.awaits_operator = False
 
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether this login needed nothing but keys and a password."""
+        return all(_PASSWORD.fullmatch(question) for question in self._questions)
+
     async def begin(self, method: str) -> bool:
         """Whether to make an attempt with this method."""
         self.methods.append(method)
@@ -103,6 +108,8 @@ class Dialogue:
             await self._turn.aclose()
 
     async def _ask(self, question: str, explanation: str, *, is_secret: bool = True) -> str:
+        if not self._way.may_prompt:
+            return ""
         host = f"{self._way.user}@{self._way.address.host}"
         self.awaits_operator = True
         answer = await self._credentials.ask(Prompt(host, question, explanation.strip(), is_secret))

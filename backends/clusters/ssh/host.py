@@ -191,8 +191,7 @@ class Host(ABC):
                 raise TimedOut(
                     f"{program} {patience.exhausted()}",
                     where=self.name,
-                    fix="check the load of that machine and the connection to it, or try again with"
-                    " --timeout-factor 3",
+                    fix=self._advise_on_timeout(),
                 ) from None
             finally:
                 self.answering -= 1
@@ -202,6 +201,12 @@ class Host(ABC):
                 answer = await self._unpacked(answer)
                 record.stdout = answer.stdout
         return answer
+
+    def _advise_on_timeout(self) -> str:
+        return (
+            "check the load of that machine and the connection to it, or try again with"
+            " --timeout-factor 3"
+        )
 
     async def _judged_by_sudo(self, argv: Sequence[str], answer: CommandResult) -> CommandResult:
         """Return the answer. Raises `NotPermitted` if it is a refusal by sudo."""

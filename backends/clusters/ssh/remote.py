@@ -6,7 +6,8 @@ import asyncio
 import copy
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from functools import partial
 from pathlib import Path
 
 import asyncssh
@@ -22,10 +23,11 @@ from backends.clusters.ssh.channels import (
     with_group_line,
 )
 from backends.clusters.ssh.control_master import ControlMaster
-from backends.clusters.ssh.dial import Route, close_connection, dial, route
+from backends.clusters.ssh.dial import Route, close_connection, dial, is_repeatable, route
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.relay import local_socket
+from backends.clusters.ssh.sessions import RAISE_THE_LIMIT, Purpose, Request, Sessions
 from backends.clusters.ssh.shell import open_local, open_remote
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog, timed
@@ -41,8 +43,8 @@ from backends.model.failures import cite
 from backends.model.replace import replace
 
 SESSIONS = 8
-"""How many commands run at once. OpenSSH allows 10 sessions per connection (MaxSessions); the
-others are left for commands that are still ending."""
+"""How many commands that only read run at once. By default, OpenSSH allows 10 sessions per
+connection (MaxSessions); the others are left for changes, and for ending commands."""
 _GRACE_S = 1.0
 _KILL_S = 5.0
 _OPEN_S = 10.0
@@ -51,7 +53,7 @@ _REFUSED_PAUSE_S = 60.0
 
 
 class SshHost(Host):
-    """A machine with one multiplexed SSH connection.
+    """A machine with one multiplexed SSH connection, or more if its sshd allows few sessions.
 
     `jump(hops)` returns the last of the jump hosts that the SSH configuration names. `entry`, if
     given, returns a host to connect through when this one cannot be reached directly.
@@ -80,6 +82,7 @@ class SshHost(Host):
         self._master_slots = asyncio.Semaphore(control_master.SESSIONS)
         self._killing = asyncio.Lock()
         self._connection: Connection | None = None
+        self._sessions: Sessions | None = None
         self._attempt: asyncio.Task[Connection] | None = None
         self._failure: VmferryError | None = None
         self._failing_since = 0.0
@@ -93,12 +96,23 @@ class SshHost(Host):
 
     @asynccontextmanager
     async def shell(self, size: tuple[int, int]) -> AsyncIterator[Console]:
-        connection = await self.connection()
-        if isinstance(connection, ControlMaster):
-            shell = open_local(size, connection.command("-tt"))
-        else:
-            shell = open_remote(connection, size)
-        async with shell as console:
+        sessions = await self._current_sessions()
+        request = Request(Purpose.LASTING)
+        async with AsyncExitStack() as stack:
+            stack.callback(sessions.release, request)
+
+            def start(connection: Connection) -> Awaitable[Console]:
+                if isinstance(connection, ControlMaster):
+                    return stack.enter_async_context(open_local(size, connection.command("-tt")))
+                return stack.enter_async_context(open_remote(connection, size))
+
+            try:
+                console = await sessions.open(request, start)
+            except (asyncssh.Error, OSError) as error:
+                raise Unreachable(
+                    f"it opens no terminal ({cite(str(error))})",
+                    fix="check PermitTTY and MaxSessions of sshd",
+                ) from None
             yield console
 
     def start_connecting(self) -> None:
@@ -149,6 +163,8 @@ class SshHost(Host):
         if self._background:
             # Commands whose context was just left may end by themselves, or have to be killed.
             await asyncio.wait(self._background, timeout=2 * _GRACE_S)
+        if self._sessions is not None:
+            await self._sessions.close()
         if isinstance(self._connection, ControlMaster):
             await self._connection.detach()
         elif self._connection is not None:
@@ -180,16 +196,20 @@ class SshHost(Host):
 
     @asynccontextmanager
     async def _process(self, command: str, lifetime: Lifetime) -> AsyncIterator[SshProcess]:
-        connection = await self.connection()
-        await self._slots_of(connection).acquire()
+        sessions = await self._current_sessions()
+        connection = sessions.main
+        request = Request(_purpose_of(lifetime))
+        if request.purpose is not Purpose.URGENT:
+            await self._slots_of(connection).acquire()
         lifetime = replace(lifetime, setpriv_works=connection is self._setpriv_works_on)
-        sent_at = time.monotonic()
-        starting = asyncio.ensure_future(_start(connection, command, lifetime))
+        start = partial(SshProcess.start, command=with_group_line(command, lifetime))
+        starting = asyncio.ensure_future(sessions.open(request, start))
         try:
             process = await asyncio.shield(starting)
+            request.give_way = process.end_input
             yield process
             if process.started_at is not None and lifetime.limit_s:
-                self.pace.record(process.started_at - sent_at)
+                self.pace.record(process.started_at - process.sent_at)
             if process.has_setpriv:
                 self._setpriv_works_on = connection
         except (asyncssh.Error, OSError) as error:
@@ -201,40 +221,79 @@ class SshHost(Host):
                 fix="check MaxSessions in its sshd_config, and the log of sshd",
             ) from None
         finally:
-            self._in_background(self._end(connection, starting))
+            sessions.withdraw(request)
+            self._in_background(self._end(sessions, request, starting))
 
-    async def _end(self, connection: Connection, starting: asyncio.Future[SshProcess]) -> None:
+    async def _current_sessions(self) -> Sessions:
+        main = await self.connection()
+        if self._sessions is not None:
+            if self._sessions.main is main:
+                return self._sessions
+            self._in_background(self._sessions.close())
+        connect_again = None
+        if not isinstance(main, ControlMaster) and is_repeatable(main):
+            connect_again = partial(self._connect_again, main)
+        self._sessions = Sessions(self.name, main, connect_again)
+        return self._sessions
+
+    async def _connect_again(self, main: asyncssh.SSHClientConnection) -> Connection:
+        """Open another connection to the machine of `main`, with the secrets that are known."""
+        way = await asyncio.to_thread(route, self._login, self._address)
+        with timed(self.name, "login"):
+            other = await self._log_in(replace(way, may_prompt=False))
+        assert not isinstance(other, ControlMaster)
+        # One name may stand for several machines, and a kill must reach that of its command.
+        same_key = other.get_server_host_key() == main.get_server_host_key()
+        same_address = other.get_extra_info("peername") == main.get_extra_info("peername")
+        if not (same_key and same_address):
+            await close_connection(other, _GRACE_S)
+            raise Unreachable("its name has led to another machine", where=self.name)
+        return other
+
+    def _advise_on_timeout(self) -> str:
+        if self._sessions is not None and self.connected and self._sessions.are_scarce:
+            return f"commands have to queue there; {RAISE_THE_LIMIT}"
+        return super()._advise_on_timeout()
+
+    async def _end(
+        self, sessions: Sessions, request: Request, starting: asyncio.Future[SshProcess]
+    ) -> None:
         """End the remote command and close its channel."""
         try:
             process = await starting
             process.end_input()
             for signal in (None, "TERM", "TERM", "KILL", "KILL"):
                 if signal is not None:
-                    await self._kill(connection, process, signal)
+                    await self._kill(sessions, process, signal)
                 if await process.closed(_GRACE_S):
                     return
             await process.close()
-        except (asyncssh.Error, OSError):
+        except (asyncssh.Error, OSError, Unreachable):
             return  # it never started, or the connection was lost
         finally:
-            self._slots_of(connection).release()
+            sessions.release(request)
+            if request.purpose is not Purpose.URGENT:
+                self._slots_of(sessions.main).release()
 
     def _slots_of(self, connection: Connection) -> asyncio.Semaphore:
         return self._master_slots if isinstance(connection, ControlMaster) else self._slots
 
-    async def _kill(self, connection: Connection, process: SshProcess, signal: str) -> None:
+    async def _kill(self, sessions: Sessions, process: SshProcess, signal: str) -> None:
         # With a command: sshd forwards no signals if the login is root's.
         if process.group is None:
             return
         command = f"kill -s {signal} -- -{process.group}"
-        async with self._killing:
+        start = partial(open_session, command=command)
+        async with self._killing, AsyncExitStack() as stack:
+            request = Request(Purpose.URGENT)
+            stack.callback(sessions.release, request)
             # If no session is free, or if this takes too long, the caller tries again.
             with (
                 self._log.record(self.name, command) as record,
                 suppress(asyncssh.ChannelOpenError, TimeoutError),
             ):
                 async with asyncio.timeout(_KILL_S):
-                    with closing(await open_session(connection, command)) as killer:
+                    with closing(await sessions.open(request, start)) as killer:
                         killer.stdin.write_eof()
                         await killer.wait_closed()
                         record.exit_status = killer.returncode
@@ -340,16 +399,7 @@ class SshHost(Host):
         return again
 
 
-async def _start(connection: Connection, command: str, lifetime: Lifetime) -> SshProcess:
-    # sshd counts a session for a short time after it was closed, and then reports "open failed".
-    for pause_s in (0.01, 0.03, 0.1, 0.3, None):
-        try:
-            process = await open_session(connection, with_group_line(command, lifetime))
-        except asyncssh.ChannelOpenError as error:
-            failed = error.code == asyncssh.OPEN_CONNECT_FAILED and not connection.is_closed()
-            if pause_s is None or not failed:
-                raise
-            await asyncio.sleep(pause_s)
-        else:
-            break
-    return SshProcess(connection, process)
+def _purpose_of(lifetime: Lifetime) -> Purpose:
+    if lifetime.writes:
+        return Purpose.URGENT
+    return Purpose.QUERY if lifetime.limit_s else Purpose.LASTING

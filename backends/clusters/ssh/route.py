@@ -51,6 +51,8 @@ class Route(Struct, frozen=True):
     control_path: str | None = None
     batch_mode: bool = False
     """Whether the operator is never asked."""
+    may_prompt: bool = True
+    """If not, the secrets that were typed earlier are still used, unlike in batch mode."""
     host_key_checking: str = "ask"
     """StrictHostKeyChecking, as `ssh -G` prints it."""
     hashes_known_hosts: bool = False

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from backends.backend import Console
 from backends.model.errors import Unreachable
-from backends.model.failures import cite
 
 if TYPE_CHECKING:
     from asyncssh import SSHClientConnection, SSHClientProcess
@@ -52,14 +51,9 @@ async def open_remote(
     """`size`: columns and lines."""
     from asyncssh import Error  # late: purely local use does not need it
 
-    try:
-        process: SSHClientProcess[bytes] = await connection.create_process(
-            request_pty="force", term_type=TERM, term_size=size, encoding=None
-        )
-    except (Error, OSError) as error:
-        raise Unreachable(
-            f"it opens no terminal ({cite(str(error))})", fix="check PermitTTY of sshd"
-        ) from None
+    process: SSHClientProcess[bytes] = await connection.create_process(
+        request_pty="force", term_type=TERM, term_size=size, encoding=None
+    )
     with closing(process):
         yield _Shell(process.stdout.read, process.stdin.write, Error, OSError)
 

@@ -3,6 +3,7 @@
 Pacemaker's tools print samples. The account exists only in the mount namespace of that sshd.
 """
 
+import asyncio
 import os
 import shutil
 import socket
@@ -10,9 +11,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
+from backends.clusters.ssh import HostPool, Login
+from backends.clusters.ssh.credentials import Credentials
+from backends.command_log import CommandLog
 from lab.system import call, wait, write
 from support.paths import ROOT
 from support.waiting import PATIENCE_S
@@ -115,3 +119,21 @@ def open_accounts() -> Iterator[Accounts]:
             if accounts.server is not None:
                 accounts.server.terminate()
                 accounts.server.wait()
+
+
+@asynccontextmanager
+async def pool_of(accounts, *answers, sudo=False):
+    """Each answer must be asked for, and no other. `None` is never given."""
+    remaining = list(answers)
+
+    async def ask(_prompt):
+        answer = remaining.pop(0)
+        return await asyncio.Future() if answer is None else answer
+
+    login = Login(ssh_config=accounts.config, sudo=sudo, credentials=Credentials(ask))
+    pool = HostPool(["alpha"], login, CommandLog())
+    try:
+        yield pool
+    finally:
+        await pool.close()
+    assert not remaining

@@ -2,16 +2,12 @@
 
 import asyncio
 import subprocess
-from contextlib import asynccontextmanager
 
 import pytest
 
-from backends.clusters.ssh import HostPool, Login
-from backends.clusters.ssh.credentials import Credentials
 from backends.clusters.ssh.sudo import prefix
-from backends.command_log import CommandLog
 from backends.model.errors import LoginAbandoned, NotPermitted
-from support.ssh.accounts import NODES, PASSWORD, open_accounts
+from support.ssh.accounts import NODES, PASSWORD, open_accounts, pool_of
 from support.terminal import Terminal
 from support.waiting import until
 
@@ -22,24 +18,6 @@ pytestmark = pytest.mark.root
 def accounts():
     with open_accounts() as accounts:
         yield accounts
-
-
-@asynccontextmanager
-async def pool_of(accounts, *answers, sudo=False):
-    """Each answer must be asked for, and no other. `None` is never given."""
-    remaining = list(answers)
-
-    async def ask(_prompt):
-        answer = remaining.pop(0)
-        return await asyncio.Future() if answer is None else answer
-
-    login = Login(ssh_config=accounts.config, sudo=sudo, credentials=Credentials(ask))
-    pool = HostPool(["alpha"], login, CommandLog())
-    try:
-        yield pool
-    finally:
-        await pool.close()
-    assert not remaining
 
 
 async def test_a_password_that_was_changed_is_sent_once_more_and_never_again(accounts):
