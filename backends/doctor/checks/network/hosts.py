@@ -26,9 +26,12 @@ from backends.doctor.uris import (
     target_decides,
     target_name,
 )
+from backends.model.distribution import (
+    CHRONY_UNIT,
+    unit_fixes,
+)
 from backends.model.findings import (
     Code,
-    Family,
     Finding,
     Fix,
     MigrationPath,
@@ -313,9 +316,7 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
                 node,
                 fixes=(
                     Fix(("chronyc makestep",)),
-                    Fix(("systemctl enable --now chrony",), family=Family.DEBIAN),
-                    Fix(("systemctl enable --now chronyd",), family=Family.RHEL),
-                    Fix(("systemctl enable --now chronyd",), family=Family.SUSE),
+                    *unit_fixes("enable --now", CHRONY_UNIT),
                 ),
                 impact=HARMLESS,
             )

@@ -21,10 +21,13 @@ from backends.doctor.checks.network.listener_fixes import (
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
+from backends.model.distribution import (
+    Package,
+    install_fixes,
+)
 from backends.model.failures import cite
 from backends.model.findings import (
     Code,
-    Family,
     Finding,
     Fix,
     MigrationPath,
@@ -145,18 +148,15 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         else f"libvirt does not answer: {cite(answer.said)}",
         "no VM can be moved to or from here: the resource agent needs virsh, which needs libvirt",
         node,
-        fixes=_INSTALL if answer.missing else _fixes_for_no_answer(daemon),
+        fixes=_fixes_for_no_virsh() if answer.missing else _fixes_for_no_answer(daemon),
         impact=CANNOT_RUN,
         code=Code.DAEMON,
     )
 
 
-_INSTALL = (
-    Fix(("apt-get install libvirt-daemon-system libvirt-clients",), family=Family.DEBIAN),
-    Fix(("dnf install libvirt-daemon-kvm libvirt-client",), family=Family.RHEL),
-    Fix(("zypper install libvirt-daemon-qemu libvirt-client",), family=Family.SUSE),
-    Fix(("if no VM is to run there: a location constraint, or standby",)),
-)
+def _fixes_for_no_virsh() -> tuple[Fix, ...]:
+    unused = Fix(("if no VM is to run there: a location constraint, or standby",))
+    return (*install_fixes(Package.LIBVIRT, None), unused)
 
 
 def _fixes_for_no_answer(daemon: Daemon) -> tuple[Fix, ...]:

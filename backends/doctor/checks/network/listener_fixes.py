@@ -7,14 +7,12 @@ from collections.abc import Collection, Mapping
 
 from msgspec import Struct, field
 
+from backends.model.distribution import (
+    OPTIONS_FOLDER,
+)
 from backends.model.findings import Family, Fix
 
 _DEFAULT_PORTS = {"tcp": "16509", "tls": "16514"}
-_OPTION_FILES = {
-    Family.DEBIAN: "/etc/default/libvirtd",
-    Family.RHEL: "/etc/sysconfig/libvirtd",
-    Family.SUSE: "/etc/sysconfig/libvirtd",
-}
 
 
 class Daemon(Struct, frozen=True):
@@ -158,4 +156,5 @@ def _option_fixes(daemon: Daemon, option: str) -> tuple[Fix, ...]:
         file, variable = daemon.option
         return (Fix((f'{variable}="{option}"',), file),)
     line = f'LIBVIRTD_ARGS="{option}"'
-    return tuple(Fix((line,), file, family) for family, file in _OPTION_FILES.items())
+    folders = OPTIONS_FOLDER.by_family()
+    return tuple(Fix((line,), f"{folder}/libvirtd", family) for family, folder in folders.items())

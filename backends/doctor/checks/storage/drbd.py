@@ -19,11 +19,11 @@ from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource as CibResource
+from backends.model.commands import set_meta
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
     Doubt,
-    Family,
     Finding,
     Fix,
     MigrationPath,
@@ -521,18 +521,13 @@ def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Findi
     auto_promotes = all(view.series == "9" for view in use.views.values())
     for resource in _managing(context, name):
         if resource.clone and resource.promoted_max == "1" and not use.local_filesystem:
-            clone = shlex.quote(resource.clone)
             yield Finding(
                 Topic.STORAGE,
                 "drbd",
                 State.WRONG,
                 f"{resource.clone}: promoted-max is 1",
                 "Pacemaker keeps DRBD primary on one node: the guest cannot open it on another",
-                fixes=(
-                    Fix((f"pcs resource meta {clone} promoted-max=2",), family=Family.RHEL),
-                    Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.SUSE),
-                    Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.DEBIAN),
-                ),
+                fixes=(Fix((str(set_meta(resource.clone, "promoted-max", "2")),)),),
                 # DRBD 9 becomes primary automatically when the device is opened.
                 impact=MIGRATION_RISKY if auto_promotes else MIGRATION_FAILS,
             )

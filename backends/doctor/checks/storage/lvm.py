@@ -12,10 +12,13 @@ from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
+from backends.model.distribution import (
+    Package,
+    install_fixes,
+)
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
-    Family,
     Finding,
     Fix,
     MigrationPath,
@@ -212,9 +215,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
             node,
             fixes=(
                 Fix(("global {", "    use_lvmlockd = 1", "}"), "/etc/lvm/lvm.conf"),
-                Fix(("apt-get install lvm2-lockd",), family=Family.DEBIAN),
-                Fix(("dnf install lvm2-lockd",), family=Family.RHEL),
-                Fix(("zypper install lvm2-lockd",), family=Family.SUSE),
+                *install_fixes(Package.LVMLOCKD, None),
                 Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
             ),
             impact=CANNOT_RUN,
