@@ -58,11 +58,20 @@ def is_out_of_reach(record: ClusterHistory) -> bool:
     return record.dc in record.unreachable or bool(record.unreachable and not record.files)
 
 
-def no_events_text(record: ClusterHistory, began: float, subject: str | None = None) -> str:
+def no_events_text(
+    record: ClusterHistory, began: float, subject: str | None = None, ended: float | None = None
+) -> str:
     """What to say if the records have no event, or none of this VM or node."""
     to = f" to {subject}" if subject else ""
     if not missing_records(record, began):
-        return f"nothing happened{to}"
+        return f"nothing happened{to} {_period_text(began, ended)}"
     if record.dc in record.unreachable:
         return f"it is not known what happened{to}: the records are on {record.dc}"
     return f"it is not known whether anything happened{to}: the available records show no events"
+
+
+def _period_text(began: float, ended: float | None) -> str:
+    now = time.time()
+    if ended is None:
+        return f"since {moment_text(began, now)}"
+    return f"between {moment_text(began, now)} and {moment_text(ended, now)}"

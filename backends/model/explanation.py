@@ -8,6 +8,10 @@ from backends.model.failures import OperationError
 from backends.model.plan import Action
 from backends.model.timeline import Entry, Outage
 
+BEFORE_S = 1800.0
+AFTER_S = 900.0
+"""The period around an event, in seconds: its causes lie before it, its effects after it."""
+
 
 class Alternative(Struct, frozen=True):
     """One change that would have kept the guest running. The scheduler computed this; it is no
@@ -59,6 +63,8 @@ class Explanation(Struct, frozen=True):
     failures: tuple[Entry, ...] = ()
     """The last failed operation of the subject if it came after the event, then those that belong
     to the event."""
+    since: float | None = None
+    """How far back the records were searched; `None` if the question named a time."""
 
     @property
     def errors(self) -> tuple[OperationError, ...]:

@@ -17,7 +17,7 @@ from backends.history.why.advice import advisable
 from backends.history.why.placement import explain_placement
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.replace import replace
 from backends.operations.rescue.explanation import with_own_abort
 from tui.action import ActionSpec, Scope
@@ -44,11 +44,6 @@ WHY = ActionSpec(
     changes=False,
 )
 GROUP = "why"
-AFTER_S = 900.0
-"""Seconds. On a moment of the past, events up to this much later are explained too, as
-its effects."""
-BEFORE_S = 1800.0
-"""Seconds before a recent event in which its causes are searched for."""
 _CLUSTER = "the cluster"
 _NOTHING = "Select a VM or a node first."
 
@@ -163,6 +158,7 @@ class ExplainAction:
 
     async def _past(self, subject: str, meant: EventRef | None) -> Explanation | None:
         from backends.history.why.explain import explain, recorded_until
+        from backends.history.why.latest import explain_latest
 
         record, then = (
             self._session_history.cluster_history,
@@ -179,12 +175,16 @@ class ExplainAction:
         inputs = known if until is None else recorded_until(known, until)
         if not inputs:
             return None
-        found = await explain(record, subject, inputs, meant, until, journal=self._runner.journal)
+        journal = self._runner.journal
+        if then is None and meant is None:
+            found = await explain_latest(record, subject, inputs, journal)
+        else:
+            found = await explain(record, subject, inputs, meant, until, journal=journal)
         if then is not None:  # nothing can be changed there
             return replace(found, remainders=())
         cluster = self._runner.backend.cluster
         if meant is None:
-            found = with_own_abort(found, self._runner.journal, cluster)
+            found = with_own_abort(found, journal, cluster)
         return advisable(found, cluster)
 
 

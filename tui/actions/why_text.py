@@ -133,6 +133,8 @@ def _place(place: Place, width: int) -> Content:
 
 def _past(past: Explanation, at: float) -> Iterator[Content]:
     if past.event is None:
+        if past.since is not None:
+            yield styled(f"No event was found since {moment_text(past.since, at)}.", Tone.MUTED)
         return
     yield from heading("What happened")
     fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+import time
 from collections.abc import Callable
 
 import msgspec
@@ -11,6 +13,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
 from backends.history.record import ClusterHistory
+from backends.history.why import latest
 from support.cli.fixtures import Ended
 from support.cli.schema import SinceSchema, WhySchema
 
@@ -101,3 +104,38 @@ def test_why_of_a_node_tells_what_keeps_vms_from_it(vmferry: Callable[..., Ended
         "bravo is in standby, with 0 VMs\n  it is in standby: nothing is started"
     )
     assert "bravo was put in standby (by root with crm_standby on alpha)" in said
+
+
+def three_days_later(scenario: str) -> SimulatedBackend:
+    days_s = 3 * 86400
+    backend = SimulatedBackend(4, 9, 1, 100, scenario, clock=lambda: time.time() - days_s)
+    backend.world.advance(120)
+    backend.world.execute(("crm_standby", "--node", "alpha", "--update", "off"))
+    backend.world.advance(5)
+    backend.world.state.now += days_s
+    return backend
+
+
+@pytest.mark.parametrize(
+    ("subject", "told"), [("web1", "web1 went down with bravo"), ("bravo", "bravo was lost")]
+)
+def test_why_on_monday_tells_the_outage_of_the_weekend(vmferry, subject, told) -> None:
+    assert told in vmferry("why", subject, on=three_days_later("night")).out
+
+
+def test_why_says_where_its_search_has_ended(vmferry, monkeypatch) -> None:
+    monkeypatch.setattr(latest, "MOST_FILES", 1)
+    said = vmferry("why", "charlie", on=three_days_later("night")).out
+    assert re.search(r"nothing happened to charlie since [\d :-]+; use --at TIME", said)
+
+
+@pytest.mark.parametrize(
+    ("words", "period"),
+    [
+        (("since",), r"since [\d :-]+"),
+        (("why", "web1", "--at", "-4h"), "to web1 between .+ and .+"),
+    ],
+)
+def test_nothing_happened_names_its_period(vmferry, words, period) -> None:
+    said = vmferry(*words, past=three_days_later("night").record).out
+    assert re.fullmatch(f"nothing happened {period}\n", said)

@@ -19,6 +19,7 @@ from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
 from backends.history.why.explain import explain, recorded_name
+from backends.history.why.latest import explain_latest
 from backends.history.why.placement import explain_placement
 from backends.history.why.text import (
     decision_text,
@@ -31,7 +32,7 @@ from backends.history.why.text import (
 )
 from backends.journal.store import Journal
 from backends.model.errors import VmferryError
-from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.names import resolve, vm_names
 from backends.model.text import moment_text, with_reason
 from backends.model.timeline import Entry
@@ -47,10 +48,6 @@ from tui.cli.output import Tone, emit, say
 from tui.cli.present import LOOKS_BACK_S, look_up, tell, watch_migrations
 from tui.cli.session import Session
 from tui.cli.times import parse_time
-
-BEFORE_S = 1800.0
-AFTER_S = 900.0
-"""The period around the time of `--at`, in seconds: causes lie before it, effects after it."""
 
 
 @click.command(
@@ -69,8 +66,9 @@ AFTER_S = 900.0
 def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: bool) -> int:
     """Explain the state of VM or NODE, what happened to it, and what would have prevented it.
 
-    Explains the most serious event of the last 12 hours, or around TIME with --at. The answers come
-    from Pacemaker's own records and scheduler; nothing is changed.
+    Explains the most serious event of the last 12 hours, or else the last one before them; with
+    --at, the one around TIME. The answers come from Pacemaker's own records and scheduler; nothing
+    is changed.
     """
     now = time.time()
     if at is None:
@@ -88,7 +86,7 @@ def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: 
         print_missing_records(record, began)
         _tell_causes(explanation)
         if explanation.event is None:
-            say(no_events_text(record, began, explanation.subject))
+            say(no_events_text(record, began, explanation.subject, min(now, then + AFTER_S)))
     is_unknown = explanation.event is None and is_out_of_reach(record)
     return ExitCode.NOT_REACHABLE if is_unknown else ExitCode.DONE
 
@@ -112,7 +110,7 @@ async def _of_now(
         if record is not None:
             await record.ready()
             inputs, journal = await record.span(began), Journal.default()
-            explanation = await explain(record, reasons.subject, inputs, journal=journal)
+            explanation = await explain_latest(record, reasons.subject, inputs, journal)
             explanation = with_own_abort(explanation, journal, backend.cluster)
             explanation = advisable(explanation, backend.cluster)
         if as_json:
@@ -127,11 +125,24 @@ async def _of_now(
             _tell_now(reasons, verbose=verbose)
             _tell_summary(explanation)
         if record is not None:
+            began = min(began, explanation.since or began)
             oldest = record.files[0].at if record.files and not verbose else began
             print_missing_records(record, max(began, oldest))
             _tell_causes(explanation)
+            _tell_if_uneventful(record, explanation)
         if fixes(explanation):
             await _tell_findings(backend, explanation)
+
+
+def _tell_if_uneventful(record: ClusterHistory, explanation: Explanation) -> None:
+    """Say how far back nothing was found, and how to look further."""
+    if explanation.event is not None or explanation.since is None or not record.files:
+        return
+    oldest = record.files[0].at
+    text = no_events_text(record, max(explanation.since, oldest), explanation.subject)
+    if oldest < explanation.since:
+        text += "; use --at TIME for earlier events"
+    say(text, Tone.QUIET)
 
 
 async def _placement(backend: Backend, subject: str) -> PlacementReasons:
