@@ -434,6 +434,7 @@ _ANSWERS: Mapping[str, Answer] = {
     "domcapabilities": _domain_capabilities,
     "network filters": _nothing,
     "rbd": lambda *_: "20 GiB\n",
+    "real paths": lambda _state, _host, probe: "\n".join(probe.calls[0][3:]),
     "ceph-health": lambda *_: "HEALTH_OK\n",
     "guest addresses": print_addresses,
     "guest traffic": print_traffic,

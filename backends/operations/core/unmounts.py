@@ -164,6 +164,8 @@ async def _find_users(
     files = await _list_files(backend, guests)
     paths = {path for each in files.values() for path in each or ()}
     real = await _resolve_links(backend, node, sorted({*paths, *directories})) if paths else {}
+    if real is None:
+        return dict.fromkeys(files, False)  # Any of their paths may be a link to that file system.
 
     def mount_point(path: str) -> str:
         above = [each for each in directories if real[path].is_relative_to(real[each])]
@@ -221,8 +223,10 @@ async def _ask(
 
 async def _resolve_links(
     backend: Backend, node: str, paths: Sequence[str]
-) -> dict[str, PurePosixPath]:
+) -> dict[str, PurePosixPath] | None:
+    """Return the real path of each; `None` if the node does not tell."""
     probe = Probe.of("real paths", "realpath", "-m", "--", *paths)
     lines = (await backend.collect(node, [probe])).outputs.get(probe.name, ProbeResult()).lines
-    resolved = lines if len(lines) == len(paths) else paths
-    return dict(zip(paths, map(PurePosixPath, resolved), strict=True))
+    if len(lines) != len(paths):
+        return None
+    return dict(zip(paths, map(PurePosixPath, lines), strict=True))

@@ -64,7 +64,7 @@ async def survey_nodes(backend: Backend) -> Survey:
     answers |= await backend.examine(dict.fromkeys(late, asked))
     mounts = await run_in_thread(_list_mounts_without_sanlock, await backend.configuration())
     vms = {vm.domain or vm.id: vm.id for vm in backend.cluster.vms}
-    nodes, others, leases, lockspaces = [], [], [], []
+    nodes, others, leases, lockspaces, unlisted = [], [], [], [], []
     guests: dict[str, str] = {}
     servers: dict[str, dict[str, None]] = {}
     for node, facts in answers.items():
@@ -82,13 +82,19 @@ async def survey_nodes(backend: Backend) -> Survey:
         leases += [*_judge_leases(node, facts.outputs[STATUS.name].stdout, mounts)]
         if spaces := facts.outputs[DLM.name].lines:
             lockspaces.append(f"{node} still uses DLM for {some_of(spaces)}")
-        for kind, _, _ in find_services(parse_daemons(facts.outputs[probes.PROCESSES.name])):
+        daemons = parse_daemons(facts.outputs[probes.PROCESSES.name])
+        if not daemons:
+            unlisted.append(f"it is not known whether {node} serves storage, since `ps` fails")
+        if mounts and "sanlock" in daemons and not facts.outputs[STATUS.name].ok:
+            leases.append(f"sanlock does not list its lockspaces, so an unmount could reset {node}")
+        for kind, _, _ in find_services(daemons):
             servers.setdefault(kind.name, {})[node] = None
     served = tuple(
         f"{kind} runs on {all_of(on)}, and its shutdown needs steps that vmferry does not know"
         for kind, on in servers.items()
         if kind not in _STOPPED_BY_SYSTEMD
     )
+    served += tuple(unlisted)
     return Survey((*nodes,), absent, guests, (*others,), (*leases,), served, (*lockspaces,))
 
 

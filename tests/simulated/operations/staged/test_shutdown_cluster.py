@@ -145,6 +145,23 @@ async def test_storage_stays_under_a_lockspace(backend, context):
     assert has_storage(backend)
 
 
+async def test_storage_stays_if_sanlock_runs_and_cannot_be_asked(backend, context):
+    agent = 'class="ocf" provider="heartbeat" type="Filesystem"'
+    backend.configure("resources", cibs.vm("fs", None, "", {"directory": "/vm"}, agent))
+    backend.answers["bravo", "processes"] = ProbeResult(0, "9 sanlock sanlock daemon\n")
+    backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(1, "", "Permission denied")
+    with pytest.raises(WorkflowFailed, match="could reset bravo"):
+        await shut_down(context)
+    assert has_storage(backend)
+
+
+async def test_pacemaker_stays_if_a_node_cannot_list_its_daemons(backend, context):
+    backend.answers["bravo", "processes"] = ProbeResult(127)
+    with pytest.raises(WorkflowFailed, match="whether bravo serves storage"):
+        await shut_down(context)
+    assert has_pacemaker_everywhere(backend)
+
+
 async def test_pacemaker_stays_while_storage_is_active(backend, context):
     backend.show(
         lambda now: with_resources(now, service("nfs", "bravo", managed=False, orphan=True))

@@ -65,10 +65,11 @@ async def test_guest_is_killed_unless_its_files_are_known_to_be_elsewhere(backen
     assert await list_stopped(backend, (UNMOUNT,)) == (("web1",) if is_killed else ())
 
 
-async def test_symbolic_links_are_followed(backend):
+@pytest.mark.parametrize("real", [ProbeResult(0, "/vm/web1.img\n/vm\n"), NO_ANSWER])
+async def test_a_symbolic_link_may_lead_to_the_file_system(backend, real):
     mount(backend)
     attach(backend, file_disk("/link/web1.img"))
-    backend.answers["alpha", "real paths"] = ProbeResult(0, "/vm/web1.img\n/vm\n")
+    backend.answers["alpha", "real paths"] = real
     assert await list_stopped(backend, (UNMOUNT,)) == ("web1",)
 
 
