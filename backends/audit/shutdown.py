@@ -17,18 +17,22 @@ from backends.audit import boot
 from backends.audit.replicas import judge_replicas
 from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.audit.survey import Survey, find_late, survey_nodes
+from backends.audit.unchecked import address_probes, find_client_warnings, find_unchecked
 from backends.backend import Backend
 from backends.doctor.checks.storage.kind import Daemons
 from backends.doctor.probes import PROCESSES
+from backends.doctor.relay import relay_questions
 from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import LOST, Cluster, NodeKind
-from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
+from backends.model.findings import NO_ANSWER, Facts, ProbeResult, Report, State
 from backends.model.replace import replace
 from backends.model.replicas import Shortage
 from backends.model.text import with_label, with_reason
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
+
+_FIRST = (PROCESSES, *boot.BOOT_PROBES)
 
 
 class _Answers(Struct, frozen=True):
@@ -47,24 +51,36 @@ async def judge_shutdowns(
     """
     cluster, report = backend.cluster, report or Report(())
     survey, answers = await asyncio.gather(
-        survey_nodes(backend, cluster), asyncio.gather(*(_ask(backend, node) for node in nodes))
+        survey_nodes(backend, cluster), _ask_all(backend, nodes, report)
     )
     mounted = await run_in_thread(_managed_directories, await backend.general_configuration())
-    return {
-        node: _judge(cluster, node, survey, own, report, mounted)
-        for node, own in zip(nodes, answers, strict=True)
-    }
+    return {node: _judge(cluster, node, survey, answers[node], report, mounted) for node in nodes}
 
 
-async def _ask(backend: Backend, node: str) -> _Answers:
-    first = (PROCESSES, *boot.BOOT_PROBES)
-    facts = await backend.collect(node, first)
-    outputs = facts.outputs
-    daemons = parse_daemons(outputs.get(PROCESSES.name, NO_ANSWER))
-    if probes := replica_probes(daemons):
-        outputs = {**outputs, **(await backend.collect(node, probes)).outputs}
-    late = find_late(replace(facts, outputs=outputs), (*first, *probes))
-    return _Answers(outputs, daemons, tuple(late))
+async def _ask_all(backend: Backend, nodes: Sequence[str], report: Report) -> dict[str, _Answers]:
+    """Ask each node, and then any other about the storage that it cannot ask itself."""
+    asked = await asyncio.gather(*(_ask(backend, node, report) for node in nodes))
+    hosts = (each for each in backend.cluster.nodes if each.kind is not NodeKind.GUEST)
+    online = [each.name for each in hosts if each.state not in LOST]
+    own = {facts.node: facts.outputs for facts in asked}
+    relayed = await relay_questions(backend, own, online, is_thorough=True)
+    answers = {}
+    for facts in asked:
+        outputs = {**facts.outputs, **relayed.get(facts.node, {})}
+        daemons = parse_daemons(outputs.get(PROCESSES.name, NO_ANSWER))
+        late = find_late(replace(facts, outputs=outputs), (*_FIRST, *replica_probes(daemons)))
+        answers[facts.node] = _Answers(outputs, daemons, tuple(late))
+    return answers
+
+
+async def _ask(backend: Backend, node: str, report: Report) -> Facts:
+    facts = await backend.collect(node, _FIRST)
+    daemons = parse_daemons(facts.outputs.get(PROCESSES.name, NO_ANSWER))
+    probes = [*replica_probes(daemons), *address_probes(node, report)]
+    if not probes:
+        return facts
+    further = await backend.collect(node, probes)
+    return replace(facts, outputs={**facts.outputs, **further.outputs})
 
 
 def _managed_directories(cib: bytes) -> set[str]:
@@ -80,8 +96,9 @@ def _judge(
     stale = list(_find_last_replicas(cluster, node, report))
     served = list(judge_replicas(node, own.daemons, own.outputs))
     disks = [d.source for each in report.devices.values() for d in each.disks if d.source]
+    unchecked = dict(find_unchecked(cluster, node, own.daemons, own.outputs, report))
     warnings = [
-        *(each.text for each in served if not each.passes),
+        *(each.text for each in served if not each.passes and each.key not in unchecked),
         *boot.find_missing(cluster, node, own.outputs, disks, mounted),
         *_find_boot_faults(node, report),
     ]
@@ -104,6 +121,7 @@ def _judge(
         waits=(
             *(each.text for each in stale if each.passes),
             *(each.text for each in served if each.passes),
+            *find_client_warnings(node, own.daemons, own.outputs, report),
             *(describe_fault(each) for each in find_silent_replicas(report) if each.node != node),
             *survey.late,
             *own.late,
@@ -111,6 +129,7 @@ def _judge(
         against_standby=tuple(each.text for each in stale if each.by_standby),
         warnings=tuple(warnings),
         doubts=tuple(doubts),
+        unchecked=tuple(unchecked.values()),
         start=boot.start_commands(node, own.outputs),
         cluster_filesystems=boot.cluster_filesystems(own.outputs),
         waits_for_all=survey.votes.wait_for_all,

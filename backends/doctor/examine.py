@@ -30,6 +30,7 @@ from backends.doctor.checks.storage.suite import list_drbd_disks, replica_sets
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
 from backends.doctor.registry import CHECKS
+from backends.doctor.relay import relay_questions
 from backends.doctor.relevance import relevant, weigh
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
@@ -65,17 +66,18 @@ busy cluster; what it has not predicted by then is unknown."""
 T = TypeVar("T")
 
 
-async def examine(backend: Backend) -> Report:
+async def examine(backend: Backend, *, is_thorough: bool = False) -> Report:
     """Examine an open cluster, without changing it. Raises what `Backend.configuration` raises.
 
     Judging hundreds of VMs takes a while, so it runs in a thread and the board stays responsive.
+    `is_thorough`: see `relay_questions`.
     """
-    report = await _examine(backend)
+    report = await _examine(backend, is_thorough=is_thorough)
     await trim_memory()  # frees the nodes' answers
     return report
 
 
-async def _examine(backend: Backend) -> Report:
+async def _examine(backend: Backend, *, is_thorough: bool) -> Report:
     effort = CpuMeter()
     cib = await backend.configuration()
     context = CheckContext(
@@ -86,6 +88,7 @@ async def _examine(backend: Backend) -> Report:
     sampling = asyncio.create_task(backend.settled())
     try:
         context = await probe_nodes(backend, context, (_COMMON, *CHECKS), effort)
+        context = await _with_relayed_answers(backend, context, is_thorough=is_thorough)
         missing = await _missing(predicting, backend.limit_s(PREDICTIONS_S))
         await sampling
         context = replace(
@@ -97,6 +100,16 @@ async def _examine(backend: Backend) -> Report:
     finally:
         predicting.cancel()
         sampling.cancel()
+
+
+async def _with_relayed_answers(
+    backend: Backend, context: CheckContext, *, is_thorough: bool
+) -> CheckContext:
+    answers = {
+        node: context.facts[node].outputs for node in context.nodes if context.answered(node)
+    }
+    relayed = await relay_questions(backend, answers, [*answers], is_thorough=is_thorough)
+    return context.with_facts({node: Facts(node, told) for node, told in relayed.items()})
 
 
 async def examine_moves(backend: Backend, targets: Mapping[str, str]) -> Report:

@@ -224,9 +224,11 @@ class Shutdown(Struct, frozen=True):
     against_standby: tuple[str, ...] = ()
     """Those of both kinds that already hold for its standby."""
     warnings: tuple[str, ...] = ()
-    """What it will lack after its boot, and the storage that it serves and vmferry cannot judge."""
+    """What it will lack after its boot, and storage on it that no guest is known to use."""
     doubts: tuple[str, ...] = ()
     """What could not be asked."""
+    unchecked: tuple[str, ...] = ()
+    """The open questions about storage that guests use. Only the operator can answer them."""
     start: tuple[Command, ...] = ()
     """Starts the cluster there, if that is not enabled at boot."""
     cluster_filesystems: tuple[str, ...] = ()

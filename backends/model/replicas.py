@@ -133,3 +133,7 @@ class StorageServer(Struct, frozen=True):
     may_be_degraded: bool = False
     """Whether the doubt comes from the storage, and not from a missing key or command."""
     status_command: str = ""
+    seen_by_clients: str | None = None
+    """The fault that the guests' own login sees, if no node has more access."""
+    hosts: frozenset[str] = frozenset()
+    """The NFS or iSCSI servers that the VMs use. They may all be other hosts than this node."""

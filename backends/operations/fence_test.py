@@ -78,6 +78,8 @@ class FenceTest(Struct, frozen=True):
     start: tuple[Command, ...] = ()
     """Bring the node back into the cluster, if it does not join by itself."""
     warnings: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    """What nobody can tell about the storage on the node."""
 
     @property
     def commands(self) -> tuple[Command, ...]:
@@ -97,6 +99,8 @@ async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]
         doing=f"testing the fence device of {node}",
         commands=plan.commands,
         warnings=plan.warnings,
+        not_checked=plan.unchecked,
+        needs_unchecked=bool(plan.unchecked),
         effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
     )
     return await complete(draft)
@@ -137,7 +141,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
-    return FenceTest(commands.fence(node, others[0]), start, warnings)
+    return FenceTest(commands.fence(node, others[0]), start, warnings, shutdown.unchecked)
 
 
 def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
@@ -181,7 +185,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     backend, report = run.backend, run.report
     await run.require_permission(plan.commands)
     examined = backend.cluster
-    await wait_until_dispensable(backend, node, report)
+    await wait_until_dispensable(backend, node, report, plan.unchecked)
     if failed := [e.resource for e in run.cluster.failures if not is_over(run.cluster, e)]:
         await settled(backend, failed)  # Pacemaker may be about to recover them.
     await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail

@@ -114,7 +114,11 @@ async def _judge_shutdown(context: Context, node: str) -> Shutdown:
 
 def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
     reasons = "; ".join((*shutdown.objections, *shutdown.waits))
-    return f"do not reboot {node} or power it off, because {reasons}" if reasons else None
+    if reasons:
+        return f"do not reboot {node} or power it off, because {reasons}"
+    if questions := ", and ".join(shutdown.unchecked):
+        return f"do not reboot {node} or power it off before you have checked {questions}"
+    return None
 
 
 def _draft(
@@ -260,6 +264,9 @@ async def _run(
     if evacuation.queue is not None and plan.moves:
         on_queue(evacuation.queue)
     await evacuation.run()
+    if context.report and (context.report.servers or context.report.replicas):
+        # The storage on the nodes may have lost a replica since the plan.
+        context = await with_report(replace(context, report=None))
     shutdown = await _judge_shutdown(context, plan.node)
     advice = _why_stay_up(plan.node, shutdown)
     if advice is None and shutdown.waits_for_all:

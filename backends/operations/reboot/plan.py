@@ -159,7 +159,10 @@ def _warnings(
     cluster: Cluster, reboot: RollingReboot, shutdowns: Mapping[str, Shutdown], *, of_all: bool
 ) -> Iterator[str]:
     for name in reboot.nodes:
-        yield from shutdowns.get(name, Shutdown()).remarks
+        shutdown = shutdowns.get(name, Shutdown())
+        yield from shutdown.remarks
+        for question in shutdown.unchecked:
+            yield f"once {name} is empty, vmferry pauses for you to check {question}"
         for text in describe_strays(cluster, name):
             yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
     for failure in cluster.failures:

@@ -126,6 +126,7 @@ async def propose_rest(
                 replace(run, entries=(entry,)),
                 on_queue,
                 accepted=accepted,
+                unchecked=plan.unchecked,
                 own_node=plan.reboot.own_node,
                 policy=context.policy,
             )
@@ -138,6 +139,9 @@ async def propose_rest(
         effects=(state, *draft.effects),
         rows=(*draft.rows, *later, *starts),
         warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
+        not_checked=plan.unchecked,
+        # A pause that the operator has asked for is there for such checks.
+        needs_unchecked=bool(plan.unchecked) and Pause.BEFORE not in plan.reboot.pauses,
     )
     # Added afterwards, because what these guests lose is checked in their turns.
     proposal, names = await _complete_turns(draft), [row.vm for row in later]

@@ -160,17 +160,31 @@ async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
     return (await judge_shutdowns(backend, [node], await examine(backend)))[node]
 
 
-async def wait_until_dispensable(backend: Backend, node: str, report: ProgressCallback) -> None:
-    """The last check before an empty node goes down: hours may have passed since the plan. Raises
-    `Refused`."""
+async def wait_until_dispensable(
+    backend: Backend, node: str, report: ProgressCallback, accepted: Collection[str] = ()
+) -> None:
+    """The last check before an empty node goes down: hours may have passed since the plan.
+
+    `accepted`: those of `Shutdown.unchecked` that the operator answers for. Raises `Refused`.
+    """
     began = backend.cluster.taken_at
     report(Progress("", Stage.PREPARING, f"checking whether {node} may go down now"))
-    while (shutdown := await ask_shutdown(backend, node)).objections or shutdown.waits:
-        reasons = "; ".join(shutdown.objections or shutdown.waits)
-        if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
-            raise Refused(reasons)
-        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {reasons}"))
-        await let_pass(backend, ASK_EVERY_S)
+    has_asked_again = False
+    while True:
+        shutdown = await ask_shutdown(backend, node)
+        unchecked = [each for each in shutdown.unchecked if each not in accepted]
+        if reasons := "; ".join(shutdown.objections or shutdown.waits):
+            if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
+                raise Refused(reasons)
+            report(Progress("", Stage.PREPARING, f"waiting for this to clear: {reasons}"))
+            await let_pass(backend, ASK_EVERY_S)
+        elif not unchecked:
+            return
+        elif has_asked_again:
+            fix = "check that yourself, since going on needs UNCHECKED or --allow-unchecked"
+            raise Refused(f"it is not known {', nor '.join(unchecked)}", fix=fix)
+        else:
+            has_asked_again = True  # One answer may have been late, or a guest on its way.
 
 
 async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:

@@ -24,7 +24,7 @@ from backends.operations.reboot.own_node import (
 from backends.operations.reboot.plan import make_turn, plan_turn
 from backends.operations.reboot.progress import Mark, accepted_problems, homes, notes, reboot_of
 from backends.operations.reboot.protection import unprotecting
-from backends.operations.reboot.readiness import find_problems, require_in_service
+from backends.operations.reboot.readiness import ask_shutdown, find_problems, require_in_service
 from backends.operations.reboot.rules import RollingRebootPlan, Turn, in_order, rebooted, way_home
 
 
@@ -129,6 +129,8 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
         rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
         turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
     due = left if commands.reboot(node, reboot.command) in turn.commands else left[1:]
+    is_next = node in due and is_emptied(cluster, entry, node)
+    unchecked = (await ask_shutdown(backend, node)).unchecked if is_next else ()
     return RollingRebootPlan(
         reboot,
         (turn,),
@@ -139,6 +141,7 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
         left[1:],
         await unprotecting(backend, entry) if len(left) == 1 else (),
         reboot_warnings(own, reboot, due),
+        unchecked=unchecked,
     )
 
 

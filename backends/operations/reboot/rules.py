@@ -65,6 +65,8 @@ class RollingRebootPlan(Struct, frozen=True):
     """Say that one of the coming reboots ends vmferry itself, or may."""
     staying: tuple[Row, ...] = ()
     """The VMs that keep a node from being emptied, and those of that node with a chosen target."""
+    unchecked: tuple[str, ...] = ()
+    """What nobody can tell about the storage of the empty node that is rebooted next."""
 
     @property
     def stopped(self) -> tuple[str, ...]:

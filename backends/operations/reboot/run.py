@@ -140,11 +140,13 @@ async def continue_rolling_reboot(
     on_queue: OnQueue = lambda _: None,
     *,
     accepted: Collection[str] = (),
+    unchecked: Collection[str] = (),
     own_node: str | None = None,
     policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
     """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
-    confirmed meanwhile. `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
+    confirmed meanwhile. `unchecked`: the same for storage, which holds only for this run.
+    `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
     entry = run.entry
     if accepted or run.losses:
         entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted), losses=tuple(run.losses))
@@ -154,7 +156,7 @@ async def continue_rolling_reboot(
     if risks is not None:
         risks += run.terms.risks or ()
     run = replace(run, losses=losses, terms=replace(run.terms, risks=risks))
-    await _Round(run, on_queue, policy, own_node).run()
+    await _Round(run, on_queue, policy, own_node, unchecked).run()
 
 
 async def end_rolling_reboot(run: Run) -> None:
@@ -184,8 +186,14 @@ class _Round:
     """Works on a rolling reboot until it ends, pauses or fails."""
 
     def __init__(
-        self, run: Run, on_queue: OnQueue, policy: MigrationPolicy, own_node: str | None
+        self,
+        run: Run,
+        on_queue: OnQueue,
+        policy: MigrationPolicy,
+        own_node: str | None,
+        unchecked: Collection[str] = (),
     ) -> None:
+        self._unchecked = unchecked
         self._own_node = own_node
         self._backend = run.backend
         self._journal = run.journal
@@ -365,7 +373,7 @@ class _Round:
             return
         backend = self._backend
         examined = backend.cluster
-        await wait_until_dispensable(backend, node, self._report)
+        await wait_until_dispensable(backend, node, self._report, self._unchecked)
         await self._run.wait_for_migrations()
         await wait_until_in_service(backend, node, self._reboot)
         require_as_examined(backend, node, self._reboot, examined)

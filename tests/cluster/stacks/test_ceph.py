@@ -3,7 +3,7 @@
 import re
 import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -42,13 +42,46 @@ def test_healthy_ceph_raises_no_alarm(site):
     assert "can lose any node" in site.vmferry("audit").stdout
 
 
-def test_a_missing_admin_keyring_raises_no_alarm(site):
+@contextmanager
+def without_admin_key(site, *nodes):
     with ExitStack() as stack:
-        for node in site.lab.nodes:
+        for node in nodes:
             hidden = Fault(node, f"mv {KEYRING} /tmp/admin", f"mv /tmp/admin {KEYRING}")
             stack.enter_context(site.fault(hidden))
+        yield
+
+
+def plan_reboot(site, node):
+    return " ".join(site.vmferry("rolling-reboot", node, "--dry-run").stdout.split())
+
+
+def test_a_missing_admin_keyring_raises_no_alarm(site):
+    with without_admin_key(site, *site.lab.nodes):
         site.record("ceph", "no-keyring")
         assert_check(site, OK)
+
+
+def test_the_only_node_with_the_admin_key_answers_for_the_others(site):
+    with without_admin_key(site, "alpha", "bravo"):
+        plan = plan_reboot(site, "bravo")
+        assert "Reboots 1 of 3" in plan and "Ceph" not in plan
+        with site.fault(faults.osd_down("charlie")):
+            site.sh("charlie", "retry sh -c 'ceph health | grep -q Degraded'")
+            assert re.search("waits for .*Ceph needs bravo.*EBUSY", plan_reboot(site, "bravo"))
+            assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
+            with without_admin_key(site, "charlie"):  # The guest's key still shows the health.
+                assert re.search("waits for .*Degraded", plan_reboot(site, "bravo"))
+
+
+def test_without_any_admin_key_a_rolling_reboot_stops_before_the_reboot(site):
+    before = boot_ids(site.lab)
+    with without_admin_key(site, *site.lab.nodes), ExitStack() as cleanup:
+        cleanup.callback(site.vmferry, "unstandby", "charlie", "--yes")
+        cleanup.callback(site.vmferry, "rolling-reboot", "--end", "--yes")
+        for word, exit_code in (("charlie", 1), ("--continue", 4)):
+            done = site.vmferry("rolling-reboot", word, "--yes")
+            assert done.returncode == exit_code and "--allow-unchecked" in done.stderr
+    assert not rebooted_since(site.lab, before)
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,14 @@ def test_a_lost_brick_is_a_warning_until_the_advice_is_pasted(site):
         site.sh("alpha", "retry gluster_is_healthy")
 
 
+def test_a_large_log_does_not_hide_a_lost_brick_from_a_reboot(site):
+    logs = "/var/log/glusterfs/glfsheal-gv.log /var/log/glusterfs/cli.log"
+    large = faults.Fault("bravo", f"truncate -s 5M {logs}", f"truncate -s 0 {logs}")
+    with site.guests_survive(), site.fault(large), site.fault(faults.brick_down("charlie")):
+        plan = " ".join(site.vmferry("rolling-reboot", "bravo", "--dry-run").stdout.split())
+        assert re.search("waits for .*Gluster needs bravo.*a brick is down", plan)
+
+
 def test_guests_migrate_with_their_boot_ids_and_their_writes(site):
     """It comes last, since the other tests expect the guests on alpha."""
     with site.guests_survive():

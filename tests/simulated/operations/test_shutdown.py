@@ -268,7 +268,7 @@ async def test_storage_on_the_node_is_waited_for_or_named(
         0, f"1 systemd /sbin/init\n9 {daemon} {daemon} -i 0\n"
     )
     shutdown = (await judge_shutdowns(backend, ["alpha"]))["alpha"]
-    assert (bool(shutdown.waits), bool(shutdown.warnings)) == (waits, warns)
+    assert (bool(shutdown.waits), bool(shutdown.unchecked)) == (waits, warns)
 
 
 async def test_a_cluster_that_is_not_enabled_is_started(

@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from backends.audit.replicas import judge_replicas
+from backends.doctor.checks.storage import ceph
 from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.findings import ProbeResult
 
@@ -58,3 +59,17 @@ def test_only_nodes_with_a_monitor_wait_while_another_is_down():
     assert judge("ceph-mon -i a", health=MON_DOWN) == ["wait"]
     assert judge("ceph-mon -f", health=MON_DOWN) == ["wait"]
     assert judge("ceph-osd -i 0", health=MON_DOWN) == []
+
+
+def test_a_refusal_through_cephadm_is_quoted_without_its_notes():
+    tools = """pgrep() { :; }
+    cephadm() { echo Inferring fsid 7 >&2; [ "$1 $2 $3 $4" = "shell -- sh -c" ] && eval "$5"; }
+    ceph() { [ "$*" != "osd ok-to-stop 0" ] || { echo Error EBUSY >&2; return 16; }; }
+    """
+    daemons, answers = {"ceph-osd": ["/usr/bin/ceph-osd -n osd.0 -f"]}, {}
+    for probe in replica_probes(daemons):
+        script = tools + ceph.KIND.services[0].routes[-1].wrap(probe).script
+        done = subprocess.run(["/bin/sh", "-c", script], capture_output=True, text=True)
+        answers[probe.name] = ProbeResult(done.returncode, done.stdout, done.stderr)
+    [problem] = judge_replicas("alpha", daemons, answers)
+    assert problem.text == "Ceph needs alpha: Error EBUSY"

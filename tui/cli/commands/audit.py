@@ -56,7 +56,7 @@ Fencings = Mapping[str, float | None]
 
 async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, str | None]:
     async with backend:
-        report = await examine(backend)
+        report = await examine(backend, is_thorough=True)
         found = await with_authors(backend, await ask(backend, pairs=pairs, report=report))
         return found, await last_fencings(backend, Journal.default()), backend.cluster.name
 

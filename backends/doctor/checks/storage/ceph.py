@@ -22,6 +22,7 @@ from backends.doctor.checks.storage.kind import (
     Kind,
     Need,
     Question,
+    Route,
     Service,
     Spare,
 )
@@ -65,6 +66,8 @@ _EAGAIN, _EBUSY = 11, 16
 _FINAL = frozenset({0, 2, 13, 22, 126, 127})
 """Exit statuses that waiting does not change: success, no such daemon, permission or command."""
 _NO_ACCESS = re.compile(r"conf_read_file|keyring|\[errno (1|2|13)\]|[Pp]ermission denied")
+_CEPHADM_NOTE = re.compile(r"\A.*?^(?=Error )", re.DOTALL | re.MULTILINE)
+"""Before Ceph's error, cephadm says which cluster and image it has chosen."""
 
 MOST_POOLS = 8
 """How many pools are tried, each with one process on each node."""
@@ -300,15 +303,37 @@ def _judge_daemons(daemons: Daemons, answers: Answers) -> Need | None:
     own = [answers.get(probe.name, NO_ANSWER) for probe in _daemon_probes(daemons)]
     for answer in own:
         if answer.exit_status == _EBUSY:
-            return Need(Spare.NO, answer.said or "it is not ok to stop")
+            said = " ".join(_CEPHADM_NOTE.sub("", answer.stderr).split())
+            return Need(Spare.NO, said or "it is not ok to stop")
     if any(_FAULTS[kind].search(health.stdout) for kind in ids):
         return Need(Spare.NOT_YET, health.lines[0])
     for answer in own:
         if answer.exit_status == _EAGAIN or _is_silent(answer):
             said = answer.said or f"exit status {answer.exit_status}"
             return Need(Spare.NOT_YET, f"it cannot tell yet ({said})")
-    is_known = all(answer.ok for answer in own) and all(None not in each for each in ids.values())
-    return None if is_known else Need(Spare.UNKNOWN)
+    if not all(answer.answered for answer in own):
+        return Need(Spare.UNKNOWN, "it has not answered in time")
+    if not all(answer.ok for answer in own):
+        return Need(Spare.UNKNOWN, "no node can run `ceph … ok-to-stop`", lacks_access=True)
+    if any(None in each for each in ids.values()):
+        return Need(Spare.UNKNOWN, "a daemon has no id, or belongs to another Ceph cluster")
+    return None
+
+
+def _find_client_faults(context: CheckContext, daemons: Daemons) -> Iterator[str]:
+    faults = [_FAULTS[kind] for kind in _find_ids(daemons)]
+    for cluster in _list_clusters(context):
+        for node in cluster.nodes:
+            health = context.output(node, cluster.probe.name)
+            if any(fault.search(health.stdout) for fault in faults):
+                yield health.lines[0]
+
+
+def _in_container(probe: Probe) -> Probe:
+    """Wrap a probe in `cephadm shell`. On a host without daemons, that would download an image."""
+    command = shlex.join(("cephadm", "shell", "--", "sh", "-c", probe.script))
+    script = f"pgrep '^ceph-' >/dev/null || exit 127\n{command}"
+    return Probe(f"cephadm {probe.name}", script, 60, needs=("cephadm",))
 
 
 def _is_silent(answer: ProbeResult) -> bool:
@@ -317,6 +342,15 @@ def _is_silent(answer: ProbeResult) -> bool:
     return answer.answered and not is_lasting
 
 
+_OSDS_AND_MONITORS = Service(
+    ("ceph-osd", "ceph-mon"),
+    _PROTOCOLS,
+    _daemon_probes,
+    _judge_daemons,
+    _STATUS,
+    routes=(Route(_HEALTH), Route(_in_container(_HEALTH), _in_container, is_costly=True)),
+    find_client_faults=_find_client_faults,
+)
 KIND = Kind(
     "Ceph",
     opens=Question((_OPENS,), _judge_pools, further_probes=_open_probes),
@@ -325,7 +359,7 @@ KIND = Kind(
     ),
     protocols=frozenset({"rbd"}),
     services=(
-        Service(("ceph-osd", "ceph-mon"), _PROTOCOLS, _daemon_probes, _judge_daemons, _STATUS),
-        Service(("ceph-mds",), _CEPHFS, _daemon_probes, _judge_daemons, _STATUS),
+        _OSDS_AND_MONITORS,
+        replace(_OSDS_AND_MONITORS, daemons=("ceph-mds",), protocols=_CEPHFS),
     ),
 )

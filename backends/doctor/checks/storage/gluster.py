@@ -22,6 +22,7 @@ from backends.doctor.checks.storage.kind import (
     Kind,
     Need,
     Question,
+    Route,
     Service,
     Spare,
 )
@@ -63,6 +64,9 @@ _READ = ("qemu-io", "-r", "-U", "-f", "raw", "-c", "read 0 512", "-c", "sigraise
 _BRICK_DOWN = re.compile(r"^Brick (.+)\nStatus: (?!Connected)", re.MULTILINE)
 _HEALING = re.compile(r"^Number of entries: (?!0$)", re.MULTILINE)
 _NOTHING_TO_HEAL = re.compile(r"is not of type replicate|is not started")
+_OWN_VOLUME = re.compile(r"--volfile-id[ =]([\w-]+)\.")
+_ANY_PEER = Route(Probe.of("gluster volumes", "gluster", "--log-file=/dev/null", "volume", "list"))
+_NO_ACCESS = Need(Spare.UNKNOWN, "no node can run `gluster volume heal`", lacks_access=True)
 _DENIED = re.compile(r"Permission denied|Only super user")
 
 
@@ -182,8 +186,12 @@ def _find_lost_bricks(text: str) -> Iterator[tuple[str, str]]:
         yield from ((volume, brick) for brick in _BRICK_DOWN.findall(bricks))
 
 
-def _judge_bricks(_daemons: Daemons, answers: Answers) -> Need | None:
+def _judge_bricks(daemons: Daemons, answers: Answers) -> Need | None:
     answer = answers.get(HEALS.name, NO_ANSWER)
+    own = _OWN_VOLUME.findall(" ".join(daemons["glusterfsd"]))
+    is_other_pool = answer.ok and any(f"#volume {name}" not in answer.lines for name in own)
+    if is_other_pool:
+        return _NO_ACCESS
     if any(_find_lost_bricks(answer.stdout)):
         return Need(Spare.NO, "a brick is down")
     if _HEALING.search(answer.stdout):
@@ -192,7 +200,14 @@ def _judge_bricks(_daemons: Daemons, answers: Answers) -> Need | None:
         # This node may have the last good copy.
         said = cite(answer.said) if answer.said else f"exit status {answer.exit_status}"
         return Need(Spare.NOT_YET, f"`gluster volume heal` fails ({said})")
-    return None if answer.ok and "Number of entries" in answer.stdout else Need(Spare.UNKNOWN)
+    if not answer.answered:
+        return Need(Spare.UNKNOWN, "it has not answered in time")
+    if not answer.ok and (answer.missing or _DENIED.search(answer.stderr)):
+        return _NO_ACCESS
+    has_single_copies = "is not of type replicate" in answer.stdout + answer.stderr
+    if has_single_copies or "Number of entries" not in answer.stdout:
+        return Need(Spare.UNKNOWN, "a volume reports no replicas")
+    return None  # A volume that is not started needs no node.
 
 
 def _has_failed(answer: ProbeResult) -> bool:
@@ -211,6 +226,8 @@ KIND = Kind(
     "Gluster",
     opens=Question((_CHECK,), _judge_access, further_probes=_probe_volumes),
     serves=replace(_MOUNTS, judge=_judge_io),
-    services=(Service(("glusterfsd",), _USES, lambda _: (HEALS,), _judge_bricks, _STATUS),),
+    services=(
+        Service(("glusterfsd",), _USES, lambda _: (HEALS,), _judge_bricks, _STATUS, (_ANY_PEER,)),
+    ),
     protocols=frozenset({_PROTOCOL}),
 )

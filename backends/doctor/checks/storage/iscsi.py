@@ -11,6 +11,7 @@ from msgspec import Struct
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.kind import Kind, Question, Service
 from backends.doctor.context import CheckContext
+from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import (
@@ -255,6 +256,18 @@ def _not_automatic(
         )
 
 
+def _find_portals(context: CheckContext, storage: Storage, vm: VM) -> Iterator[str]:
+    """Yield the hosts that may serve a VM's LUNs. Any session of its node may carry them."""
+    for disk in storage.disks.get(vm.id, ()):
+        if disk.protocol == "iscsi":
+            yield from (host for host, _ in disk.hosts)
+    if any(place.carried_by("iscsi") for place in storage.paths_of(vm)):
+        for session in _SESSION.finditer(context.output(vm.node or "", SESSIONS.name).stdout):
+            yield session["portal"].rpartition(":")[0].strip("[]")
+
+
 KIND = Kind(
-    "iSCSI", opens=Question(("iscsi",), judge, probes), services=(Service(("tgtd", "iscsi_trx")),)
+    "iSCSI",
+    opens=Question(("iscsi",), judge, probes),
+    services=(Service(("tgtd", "iscsi_trx"), find_hosts=_find_portals),),
 )

@@ -11,6 +11,7 @@ from msgspec import Struct
 from backends.doctor.check import ProbeSource
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
+from backends.model.cluster import VM
 from backends.model.findings import Finding, Probe, ProbeResult
 from backends.model.replicas import ReplicaSet
 
@@ -49,10 +50,22 @@ class Spare(Enum):
 class Need(Struct, frozen=True):
     spare: Spare
     reason: str = ""
+    lacks_access: bool = False
+    """Whether the node that was asked lacks a tool or a key, so that another one may know."""
 
 
 def _not_examined(_daemons: Daemons, _answers: Answers) -> Need:
-    return Need(Spare.UNKNOWN)
+    return Need(Spare.UNKNOWN, "vmferry cannot ask that kind of storage")
+
+
+class Route(Struct, frozen=True):
+    """A way in which one node can ask the storage about another."""
+
+    test: Probe
+    """Succeeds on the nodes that have this way."""
+    wrap: Callable[[Probe], Probe] = lambda probe: probe
+    is_costly: bool = False
+    """Whether it costs a node too much to be taken every few minutes."""
 
 
 class Service(Struct, frozen=True):
@@ -65,6 +78,12 @@ class Service(Struct, frozen=True):
     judge: Callable[[Daemons, Answers], Need | None] = _not_examined
     """Returns `None` if the node can be spared."""
     status_command: str = ""
+    routes: tuple[Route, ...] = ()
+    """Tried in this order, if the node itself lacks access."""
+    find_client_faults: Callable[[CheckContext, Daemons], Iterable[str]] = _nothing
+    """What the guests' own login can tell against stopping these daemons."""
+    find_hosts: Callable[[CheckContext, Storage, VM], Iterable[str]] = _nothing
+    """The servers of a VM's disks, for storage in which each disk has its own."""
 
 
 class Kind(Struct, frozen=True):

@@ -14,10 +14,12 @@ from backends.doctor.checks.storage.filesystem_types import NETWORK
 from backends.doctor.checks.storage.kind import Kind, Service
 
 _UNEXAMINED = {
-    "MooseFS": ("mfschunkserver",),
-    "BeeGFS": ("beegfs-storage",),
-    "Sheepdog": ("sheep",),
-    "Storage Scale": ("mmfsd",),
+    "MooseFS": Service(
+        ("mfschunkserver",), frozenset({"fuse.mfs", "fuse.moosefs", "fuse.mfsmount"})
+    ),
+    "BeeGFS": Service(("beegfs-storage",), frozenset({"beegfs"})),
+    "Sheepdog": Service(("sheep",), frozenset({"sheepdog"})),
+    "Storage Scale": Service(("mmfsd",)),  # Mere clients run it too.
 }
 """Storage that is only recognized by its daemons."""
 
@@ -30,5 +32,5 @@ KINDS = (
     gluster.KIND,
     nfs.KIND,
     Kind("other mounts", serves=mounts.ask_about(NETWORK - gluster.TYPES - nfs.TYPES)),
-    *(Kind(name, services=(Service(daemons),)) for name, daemons in _UNEXAMINED.items()),
+    *(Kind(name, services=(service,)) for name, service in _UNEXAMINED.items()),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.doctor.check import Check, Recheck
-from backends.doctor.checks.storage.kind import Daemons, Spare
+from backends.doctor.checks.storage.kind import Daemons, Need, Spare
 from backends.doctor.checks.storage.kinds import KINDS
 from backends.doctor.checks.storage.suite import survey
 from backends.doctor.context import CheckContext, cached_per_context
@@ -56,15 +56,29 @@ def list_servers(context: CheckContext) -> tuple[StorageServer, ...]:
 def _judge_node(context: CheckContext, node: str) -> Iterator[StorageServer]:
     storage = survey(context)
     for kind, service, daemons in find_services(_find_daemons(context, node)):
-        vms = tuple(vm.id for vm, _ in context.vms if service.protocols & storage.protocols_of(vm))
+        vms, hosts = [], set()
+        for vm, _ in context.vms:
+            own_hosts = set(service.find_hosts(context, storage, vm))
+            if own_hosts or service.protocols & storage.protocols_of(vm):
+                vms.append(vm.id)
+                hosts |= own_hosts
         if not vms:
             continue
-        server = StorageServer(node, kind.name, vms, status_command=service.status_command)
+        server = StorageServer(
+            node,
+            kind.name,
+            tuple(vms),
+            status_command=service.status_command,
+            hosts=frozenset(hosts),
+        )
         need = service.judge(daemons, context.facts[node].outputs)
         if need is None:
             yield server
         elif need.spare is Spare.NO:
             yield replace(server, why_needed=describe_need(kind, node, need))
+        elif need.lacks_access and (faults := [*service.find_client_faults(context, daemons)]):
+            seen = describe_need(kind, node, Need(Spare.NOT_YET, faults[0]))
+            yield replace(server, doubt=seen, may_be_degraded=True, seen_by_clients=seen)
         else:
             answers = (context.output(node, probe.name) for probe in service.probes(daemons))
             is_grave = need.spare is Spare.NOT_YET or not all(each.answered for each in answers)
