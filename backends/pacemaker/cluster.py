@@ -183,6 +183,10 @@ def in_flight(
             newest[operation.node] = operation
         if operation.task == "migrate_to":
             departures[operation.node] = operation
+    for source, arrived_on in _find_stopping_sources(newest):
+        is_lost = states.get(source, NodeState.OFFLINE) in LOST or states.get(arrived_on) in LOST
+        if source not in departures and not is_lost:
+            yield Migration(vm, source, arrived_on, Phase.STOPPING)
     for node, operation in departures.items():
         target, last = operation.target, newest[node]
         if states.get(node, NodeState.OFFLINE) in LOST:
@@ -205,6 +209,17 @@ def in_flight(
                 and not _migrate_from_failed(operation, history)
             ):
                 yield Migration(vm, node, target, Phase.SWITCHING)
+
+
+def _find_stopping_sources(newest: dict[str, Operation]) -> Iterator[tuple[str, str]]:
+    """Yield source and target of a migration whose last step is running, according to the newest
+    operation on each node. Before Pacemaker 2.1.5 that stop overwrites the migrate_to."""
+    for arrival in newest.values():
+        if arrival.task != "migrate_from" or not arrival.succeeded:
+            continue
+        on_source = newest.get(arrival.source or "")
+        if on_source is not None and on_source.task == "stop" and on_source.pending:
+            yield on_source.node, arrival.node
 
 
 def _migrate_from_failed(migrate_to: Operation, history: Iterable[Operation]) -> bool:

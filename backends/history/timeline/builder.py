@@ -146,7 +146,10 @@ def _dated(
     was known, which is the end of the operation."""
     entry, failed = each.entry, each.entry.severity is Severity.BAD
     at = entry.at
-    if not entry.kind.startswith(_OUT_OF_TURN):
+    if entry.kind == "migrated":
+        # If it is dated by its arrival, the input that records it may follow within a second.
+        at = _not_before(at, decided[: each.number])
+    elif not entry.kind.startswith(_OUT_OF_TURN):
         at = _not_before(at, freed if entry.kind == "started" else decided)
     if not failed:
         return UngroupedEntry(replace(entry, at=at), each.number)

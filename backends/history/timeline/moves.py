@@ -19,7 +19,7 @@ def fold_moves(entries: Sequence[Entry]) -> tuple[Entry, ...]:
         if outcome != [("prefer", entry.vm), ("migrated", entry.vm)]:
             continue
         migration = entry.effects[0]
-        steps = [n for n, each in folded.items() if _is_step(each, migration)]
+        steps = [n for n, each in folded.items() if _is_step(each, migration, entry.at)]
         if OWN not in (entry.who or ""):
             steps = [n for n in steps if not is_safeguard(folded[n])]
         removals = [n for n in steps if n > number and folded[n].kind == "cleared"]
@@ -30,11 +30,12 @@ def fold_moves(entries: Sequence[Entry]) -> tuple[Entry, ...]:
     return tuple(folded.values())
 
 
-def _is_step(entry: Entry, migration: Entry) -> bool:
+def _is_step(entry: Entry, migration: Entry, requested_at: float) -> bool:
     """Whether it removes the constraint of the move, or is one of its safeguards."""
     if entry.vm != migration.vm or entry.effects:
         return False
-    near = -_AROUND_S <= entry.at - migration.at <= (migration.took_s or 0.0) + _AROUND_S
+    ended_at = migration.at + (migration.took_s or 0.0)
+    near = requested_at - _AROUND_S <= entry.at <= ended_at + _AROUND_S
     removes = (entry.kind, entry.node) == ("cleared", migration.target)
     return near and (removes or is_safeguard(entry))
 

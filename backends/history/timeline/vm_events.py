@@ -101,6 +101,7 @@ def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VM
     arrivals = [each for each, _ in order if each.task == "migrate_from"]
     left: set[str] = set()
     met: list[Operation] = []
+    last_steps = _find_stops_after_arrivals(order)
     for operation, number in order:
         at = operation.at or 0.0
         if operation.task == "migrate_to" and operation.succeeded:
@@ -113,12 +114,35 @@ def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VM
             yield VMEvent(_migrated(vm.id, operation, came), number, vm.id)
         elif operation.task == "migrate_from" and operation.succeeded and operation not in met:
             yield VMEvent(_arrived(vm.id, operation), number, vm.id)
+        elif operation in last_steps:
+            left.discard(operation.node)
         elif operation.task == "stop" and operation.succeeded and operation.node in left:
             left.remove(operation.node)  # the last step of a migration, no stop of the guest
         elif operation.task in ("start", "stop") and operation.succeeded:
             yield VMEvent(_started_or_stopped(vm, operation), number, vm.id)
         elif _has_failed(operation):
             yield _failed(vm.id, operation, number)
+
+
+def _find_stops_after_arrivals(done: Sequence[tuple[Operation, int]]) -> set[Operation]:
+    """Return the stops that only end a migration, on the source that its `migrate_from` names.
+
+    Before Pacemaker 2.1.5 such a stop overwrites the `migrate_to`. It is recorded with the arrival,
+    or as the next thing after it. Times cannot tell, since they are from the clocks of two nodes.
+    """
+    by_input: dict[int, list[Operation]] = {}
+    for operation, number in done:
+        if operation.task != "monitor":
+            by_input.setdefault(number, []).append(operation)
+    stops: set[Operation] = set()
+    due_on: set[str | None] = set()
+    for number in sorted(by_input):
+        succeeded = [each for each in by_input[number] if each.succeeded]
+        sources = {each.source for each in succeeded if each.task == "migrate_from"}
+        stopped = [each for each in succeeded if each.task == "stop"]
+        stops.update(each for each in stopped if each.node in due_on | sources)
+        due_on = sources - {each.node for each in stopped}
+    return stops
 
 
 def _in_order(each: tuple[Operation, int]) -> tuple[float, bool, int]:
@@ -157,7 +181,7 @@ def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
 
 def _arrived(vm: str, came: Operation) -> Entry:
     """A migration of which only the arrival is recorded, because the source has left the cluster
-    with its history."""
+    with its history, or has overwritten its `migrate_to` (before Pacemaker 2.1.5)."""
     text = f"{vm} migrated {came.source or '?'} → {came.node}"
     at = (came.at or 0.0) + came.exec_ms / 1000
     return Entry(at, "migrated", Severity.GOOD, text, vm, came.source, came.node)
@@ -235,6 +259,8 @@ def active_on(each: TransitionInput, vm: str) -> tuple[str, ...]:
     done = sorted(each.cib.history.get(vm, ()), key=lambda operation: operation.at or 0.0)
     for operation in done:
         if operation.pending:
+            if operation.task == "migrate_to":  # Before 2.1.5 it overwrites the start.
+                newest[operation.node] = True
             continue
         if operation.task in ("start", "migrate_from", "monitor"):
             newest[operation.node] = operation.rc == 0

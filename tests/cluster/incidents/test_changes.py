@@ -24,6 +24,16 @@ def test_a_parameter_was_changed(scene: Scene) -> None:
     scene.judge(Truth("web1", (changed, started), "root", "bravo", says="migration_downtime"))
 
 
+def test_a_vm_was_moved_live(scene: Scene) -> None:
+    """It is no outage, although Pacemaker stops the resource on the source."""
+    scene.begin()
+    scene.move("web2", "bravo", by="charlie")
+    scene.until(lambda: "web2" in scene.lab.run("bravo", "virsh", "list"), "web2 comes to bravo")
+    scene.rest()
+    links = (Link("prefer", "web2", "bravo"), Link("migrated", "web2", "alpha"))
+    scene.judge(Truth("web2", links, "root", "charlie", says="migrated"))
+
+
 def test_a_guest_was_destroyed(scene: Scene) -> None:
     scene.monitor_often("web2")
     scene.begin()

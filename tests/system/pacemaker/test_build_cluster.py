@@ -84,6 +84,11 @@ EARLIER = replace(IN_VAIN, at=1795397000.0)
         ("taken over", [COPIED, RECEIVED], Phase.STOPPING),
         ("monitored already", [COPIED, RECEIVED, did("bravo", "monitor", 17)], Phase.STOPPING),
         ("stop is running", [COPIED, running("alpha", "stop"), RECEIVED], Phase.STOPPING),
+        (
+            "the stop has overwritten migrate_to",
+            [running("alpha", "stop"), replace(RECEIVED, source="alpha")],
+            Phase.STOPPING,
+        ),
         ("stopped", [COPIED, did("alpha", "stop", 20), RECEIVED], None),
         ("failed", [did("alpha", "migrate_to", 19, target="bravo", rc=1)], None),
         ("timed out", [did("alpha", "migrate_to", 19, target="bravo", rc=1, status=2)], None),
