@@ -7,6 +7,7 @@ import gzip
 import hashlib
 import time
 from abc import ABC, abstractmethod
+from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -134,7 +135,36 @@ class NodeHistory(ClusterHistory):
             answer = await self.site.ask(None, fencings.HISTORY)
         except VmferryError:
             return ()
+        if fencings.has_uptimes(answer.stdout):
+            with suppress(VmferryError):
+                return await self._date_fencings()
         return fencings.parse_history(answer.stdout)
+
+    async def _date_fencings(self) -> tuple[Entry, ...]:
+        """Date the fencings of Pacemaker 2.1.2 by the node that has been up longest, which has
+        seen most of them itself."""
+        nodes = [node for node in self.nodes if node not in self.unreachable]
+        answers = await asyncio.gather(*map(self._ask_boot_and_fencings, nodes))
+        booted_at, history = min(filter(None, answers), default=(None, b""))
+        dated = fencings.parse_history(history, booted_at)
+        nearby: set[PeFile] = set()
+        for fencing in dated:
+            after = bisect_right(self.files, fencing.at, key=lambda file: file.at)
+            nearby.update(self.files[max(0, after - 1) : after + 1])
+        inputs = [*await self.read(list(nearby)), await self.present()]
+        certain = fencings.parse_history(history)  # from a newer release, during an upgrade
+        return tuple(e for e in dated if e in certain or fencings.is_confirmed(e, inputs))
+
+    async def _ask_boot_and_fencings(self, node: str) -> tuple[float, bytes] | None:
+        try:
+            boot = await self.site.ask(node, fencings.BOOT_TIME)
+            history = await self.site.ask(node, fencings.HISTORY)
+        except VmferryError:
+            return None
+        booted_at = fencings.parse_boot_time(boot.stdout)
+        if booted_at is None or history.exit_status != 0:
+            return None
+        return booted_at, history.stdout
 
     async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
         names = await self.domains(vms)

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from backends.model.cluster import Failure, Fencing, Node, NodeKind, NodeState
 from backends.model.errors import BadAnswer, ClusterStopped
+from backends.model.fencings import is_uptime
 from backends.model.resources import FailCount
 from backends.pacemaker import xml_repair
 from backends.pacemaker.config.nvpairs import score_of
@@ -206,12 +207,13 @@ _NO_REASON = ("", "none")
 
 
 def _parse_fencing(element: etree._Element) -> Fencing:
+    completed = element.get("completed")
     return Fencing(
         node=element.get("target", ""),
         action=element.get("action", ""),
         status=element.get("status") or element.get("state") or "pending",
-        completed=element.get("completed"),
-        at=moment(element.get("completed")),
+        completed=completed,
+        at=None if is_uptime(completed) else moment(completed),
         reason=element.get("exit-reason", ""),
     )
 

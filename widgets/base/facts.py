@@ -8,6 +8,7 @@ from textual.content import Content
 
 from backends.analysis.health.problems import Problem, ProblemKind
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Fencing
+from backends.model.fencings import get_local_time
 from backends.model.text import UNKNOWN, moment_text
 from widgets.base.content import MUTED, heading, styled
 from widgets.base.marks import GRADE_MARKS, Tone
@@ -28,7 +29,9 @@ def constraint_text(constraint: Constraint) -> str:
 
 def completed_text(fencing: Fencing, now: float) -> str:
     """In the operator's time zone; as crm_mon prints it where it names no zone."""
-    return (fencing.completed or UNKNOWN) if fencing.at is None else moment_text(fencing.at, now)
+    if fencing.at is None:
+        return get_local_time(fencing) or UNKNOWN
+    return moment_text(fencing.at, now)
 
 
 def failures_of(cluster: Cluster, vm: str | None, node: str | None) -> Iterator[Content]:

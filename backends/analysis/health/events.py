@@ -12,6 +12,7 @@ from backends.analysis.op_history import last_operation
 from backends.analysis.states import node_state_text, state_text
 from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
 from backends.model.failures import cite
+from backends.model.fencings import list_new_fencings
 from backends.model.timeline import Severity
 
 
@@ -147,12 +148,10 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
                 failure.node,
                 failure=failure,
             )
-    seen = set(before.fencing)
-    for fencing in after.fencing:
-        if fencing not in seen:
-            severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
-            text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
-            yield _Change("fencing", severity, text, node=fencing.node, state=fencing.status)
+    for fencing in list_new_fencings(set(before.fencing), after.fencing):
+        severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
+        text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
+        yield _Change("fencing", severity, text, node=fencing.node, state=fencing.status)
 
 
 def failure_text(failure: Failure) -> str:

@@ -1,25 +1,63 @@
 """The fencing history: who fenced a node, and when. No recorded input has that. Pure.
 
 Source: `stonith_admin --history` of 2.1.5, as XML; its times have a time zone. The history is lost
-if all nodes have stopped since.
+if all nodes have stopped since. Pacemaker 2.1.2 has a node's uptime in place of each time.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from backends.history.inputs.partitions import GONE
+from backends.history.inputs.transition import TransitionInput
 from backends.model.errors import BadAnswer
+from backends.model.fencings import is_uptime
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.status import moment
 from backends.pacemaker.xml import parse
 
 HISTORY = ("stonith_admin", "--history", "*", "--verbose", "--output-as=xml")
+BOOT_TIME = ("sh", "-c", 'date +%s.%N && read -r up _ </proc/uptime && echo "$up"')
 _ON = frozenset({"on", "unfence"})
 
 
-def parse_history(answer: bytes) -> tuple[Entry, ...]:
-    """The fencings that have ended, sorted by time; empty if the answer cannot be parsed."""
+def has_uptimes(answer: bytes) -> bool:
+    """Return whether the history can only be dated with the time of a node's boot."""
+    try:
+        root = parse(answer, "stonith_admin")
+    except BadAnswer:
+        return False
+    return any(is_uptime(event.get("completed")) for event in root.iter("fence_event"))
+
+
+def parse_boot_time(answer: bytes) -> float | None:
+    """Return when a node has booted, in epoch seconds, from its answer to `BOOT_TIME`."""
+    try:
+        now, uptime_s = map(float, answer.split())
+    except ValueError:
+        return None
+    return now - uptime_s
+
+
+def is_confirmed(fencing: Entry, inputs: Sequence[TransitionInput]) -> bool:
+    """Return whether the node is gone in the input before a fencing, or in the one after it.
+
+    A node takes over what was fenced before its boot from another node, with the uptime of that
+    one. Counted from its own boot, that would be a fencing which never happened.
+    """
+    before = [each for each in inputs if each.at <= fencing.at]
+    after = [each for each in inputs if each.at > fencing.at]
+    if not after:
+        return False  # It lies in the future.
+    return any(each.nodes.get(fencing.node or "") in GONE for each in (*before[-1:], after[0]))
+
+
+def parse_history(answer: bytes, booted_at: float | None = None) -> tuple[Entry, ...]:
+    """Return the fencings that have ended, sorted by time; none if the answer cannot be parsed.
+
+    `booted_at`: that of the node which has answered. Without it, those with an uptime are left out.
+    """
     try:
         root = parse(answer, "stonith_admin")
     except BadAnswer:
@@ -29,6 +67,10 @@ def parse_history(answer: bytes) -> tuple[Entry, ...]:
         at, node, action = moment(event.get("completed")), event.get("target"), event.get("action")
         if at is None or node is None or action in _ON:
             continue
+        if is_uptime(event.get("completed")):
+            if booted_at is None:
+                continue
+            at += booted_at
         worked = event.get("status") == "success"
         client = (event.get("client") or "somebody").partition(".")[0]
         delegate = (event.get("delegate") or "nobody") if worked else None

@@ -10,6 +10,7 @@ from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster
 from backends.model.errors import WorkflowFailed
+from backends.model.fencings import list_new_fencings
 from backends.model.text import some_of
 
 
@@ -81,7 +82,7 @@ def failed_move(
 
 def _fencing_text(before: Cluster, cluster: Cluster, intent: MoveIntent) -> str:
     """Which other guests were killed by a fencing of the source: a stop that fails leads to one."""
-    fenced = [fencing for fencing in cluster.fencing if fencing not in before.fencing]
+    fenced = list_new_fencings(before.fencing, cluster.fencing)
     if not any(f.node == intent.source and f.status == "success" for f in fenced):
         return ""
     others = [vm.id for vm in before.vms if vm.node == intent.source and vm.id != intent.vm]

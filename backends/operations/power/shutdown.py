@@ -14,6 +14,7 @@ from backends.analysis.stops import stopped_guests, why_fenced
 from backends.model import commands
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.fencings import list_new_fencings
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER, NodeMark
@@ -251,7 +252,7 @@ class _Shutdown:
             result += f", and {all_of(names)} {'are' if names[1:] else 'is'} powering off"
         if enabled:
             result += f"; Pacemaker may start at boot on {all_of(enabled)}, and fence a late node"
-        new = (each for each in run.cluster.fencing if each not in self._earlier_fencing)
+        new = list_new_fencings(self._earlier_fencing, run.cluster.fencing)
         for name in sorted({each.node for each in new if each.status == "success"}):
             result += f"; {name} was fenced meanwhile"
         result += "".join(f"; {name} did not answer" for name in survey.absent)

@@ -14,6 +14,7 @@ from collections.abc import Collection
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import LOST, VM, Cluster, Fencing, Node
+from backends.model.fencings import list_new_fencings
 from backends.model.findings import Facts
 from backends.operations.core.guests import PROCESSES, list_guests
 
@@ -62,7 +63,7 @@ def _was_fenced(
     events = [event for event in events if event.action != "on"]
     there = (at for name, _, _, at in intent.calls if name == node and at is not None)
     since = max((intent.at, *there))  # the clock here may be slow, that of the node is its own
-    if any(e not in before or (e.at is not None and e.at > since) for e in events):
+    if list_new_fencings(before, events) or any(e.at is not None and e.at > since for e in events):
         return True
     vm = cluster.vm(intent.vm)
     known = any(call[0] == node for call in intent.calls)

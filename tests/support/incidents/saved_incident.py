@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Self
 
-from backends.history.inputs.fencings import HISTORY, parse_history
+from backends.history.inputs.fencings import BOOT_TIME, HISTORY, parse_boot_time, parse_history
 from backends.history.inputs.pe_files import DIRECTORY, PeFile
 from backends.history.inputs.transition import TransitionInput, read_input
 from backends.model.timeline import Entry
@@ -39,10 +39,11 @@ class Kept:
                 texts[member.name] = content.read(), member.mtime
         said = json.loads(texts["truth.json"][0])
         links = tuple(Link(**each) for each in said.pop("links"))
+        boot, _ = texts.get("boot.txt", (b"", 0.0))
         return cls(
             Truth(links=links, **said),
             sorted(_inputs(texts), key=lambda each: each.at),
-            parse_history(texts["fencings.xml"][0]),
+            parse_history(texts["fencings.xml"][0], parse_boot_time(boot)),
         )
 
 
@@ -60,6 +61,7 @@ def keep(lab: Lab, nodes: Sequence[str], truth: Truth, file: Path, now: float) -
     with tarfile.open(file, "w:xz", format=tarfile.PAX_FORMAT) as archive:
         _add(archive, "truth.json", json.dumps(asdict(truth)).encode(), now)
         _add(archive, "fencings.xml", lab.cluster.ask(*HISTORY).encode(), now)
+        _add(archive, "boot.txt", lab.cluster.ask(*BOOT_TIME).encode(), now)
         _add(archive, "present.xml", lab.cluster.ask("cibadmin", "--query").encode(), now)
         for node in nodes:
             words = ("tar", "--create", "--format=posix", f"--directory={DIRECTORY}", ".")

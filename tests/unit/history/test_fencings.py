@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from backends.history.inputs.fencings import parse_history
+from backends.history.inputs.fencings import (
+    has_uptimes,
+    is_confirmed,
+    parse_boot_time,
+    parse_history,
+)
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
 
@@ -17,12 +22,14 @@ ANSWER = b"""<pacemaker-result api-version="2.25" request="stonith_admin --histo
     <fence_event action="off" target="alpha" client="x" status="pending" origin="bravo"/>
   </list>
 </pacemaker-result>"""
+"""As of Pacemaker 2.1.2, which counts from the boot of the node."""
 
 
 def test_a_fencing_says_when_and_by_whom() -> None:
-    failed, fenced = parse_history(ANSWER)
-    assert (failed.kind, failed.at, failed.node) == ("fencing-failed", 1011.0, "alpha")
-    assert (fenced.kind, fenced.at, fenced.node) == ("node-fenced", 1015.0, "alpha")
+    failed, fenced = parse_history(ANSWER.replace(b"1970-01-01", b"2027-01-01"))
+    new_year = 1798761600
+    assert (failed.kind, failed.at, failed.node) == ("fencing-failed", new_year + 1011, "alpha")
+    assert (fenced.kind, fenced.at, fenced.node) == ("node-fenced", new_year + 1015, "alpha")
     assert "by charlie" in fenced.text and "bravo" in fenced.text
 
 
@@ -41,8 +48,24 @@ def test_a_stop_that_fails_leads_to_the_fencing_and_that_to_the_start_elsewhere(
         taken(cib(1008, failed), 1008, "pe-warn-1.bz2"),
         taken(cib(1030, again, fenced=["alpha"]), 1030, "pe-input-2.bz2"),
     ]
-    (stop,) = build_timeline(inputs, parse_history(ANSWER))
+    (stop,) = build_timeline(inputs, parse_history(ANSWER, booted_at=0.0))
     assert (stop.kind, stop.reason) == ("stop-failed", "stuck")
     failed_first, fenced = stop.effects
     assert (failed_first.kind, fenced.kind) == ("fencing-failed", "node-fenced")
     assert sorted(each.kind for each in fenced.effects) == ["node-left", "started"]
+
+
+def test_an_uptime_is_no_date_until_the_boot_is_known() -> None:
+    assert has_uptimes(ANSWER)
+    assert parse_history(ANSWER) == ()
+    booted_at = parse_boot_time(b"1800002000.5\n2000.50\n")
+    assert [each.at for each in parse_history(ANSWER, booted_at)] == [1800001011, 1800001015]
+
+
+def test_a_fencing_dated_by_another_nodes_uptime_is_not_confirmed() -> None:
+    _, fenced = parse_history(ANSWER, booted_at=0.0)
+    before, after = taken(cib(990), 990), taken(cib(1030), 1030)
+    lost = taken(cib(1008, down=["alpha"]), 1008)
+    assert is_confirmed(fenced, [before, lost, after])
+    assert not is_confirmed(fenced, [before, after])
+    assert not is_confirmed(fenced, [before, lost])

@@ -7,6 +7,7 @@ import click
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.backend import Backend
 from backends.model.cluster import Cluster
+from backends.model.fencings import get_local_time
 from backends.model.resources import ResourceSettings
 from backends.model.text import moment_text
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
@@ -84,7 +85,7 @@ def _show_fencing(cluster: Cluster) -> None:
         say("Fencing", Tone.QUIET)
     for event in cluster.fencing:
         at = event.at
-        when = event.completed or "" if at is None else moment_text(at, cluster.taken_at)
+        when = get_local_time(event) or "" if at is None else moment_text(at, cluster.taken_at)
         say(f"{event.action} of {event.node}: {event.status} {when}".rstrip())
 
 
