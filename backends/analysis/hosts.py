@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from backends.model.cluster import LOST, Cluster, HypervisorState, NodeKind
+from backends.analysis.constraints import deliberate_bans
+from backends.model.cluster import (
+    LOST,
+    VM,
+    Cluster,
+    ConstraintKind,
+    HypervisorState,
+    Node,
+    NodeKind,
+    StaleSource,
+)
+from backends.model.daemons import MODULAR, MONOLITHIC
 from backends.model.plan import Action, ActionKind
+from backends.model.resources import Resource
 
 NOT_INSTALLED = 5
 """`OCF_ERR_INSTALLED`: the result of a probe if the agent itself is missing. If only virsh is
@@ -31,6 +43,41 @@ def why_cannot_host(cluster: Cluster, name: str | None) -> str | None:
         tried = tried or last is not None
     absent = f"{name} has no hypervisor: all VM probes there ended with 'not installed'"
     return absent if tried else None
+
+
+def is_banned(vm: VM, node: str) -> bool:
+    """Return whether the site's constraints keep the VM off this node. No move lifts those."""
+    by_location = any(each.node == node and each.is_of_location for each in vm.obstacles)
+    return by_location or node in deliberate_bans(vm)
+
+
+def needs_libvirt(cluster: Cluster, node: Node) -> bool:
+    """Return whether VMs run or may run on a node, unlike on a storage server or a witness."""
+    if not cluster.vms or any(node.name in vm.nodes for vm in cluster.vms):
+        return True
+    if node.standby and node.hypervisor.lacks_virsh:
+        return False  # It only votes.
+    return not all(_is_kept_off(vm, node) for vm in cluster.vms)
+
+
+def _is_kept_off(vm: VM, node: Node) -> bool:
+    # A ban from a node where the VM cannot have run is no leftover of a move.
+    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
+    if node.hypervisor.lacks_virsh and any(ban.node == node.name for ban in bans):
+        return True
+    return is_banned(vm, node.name)
+
+
+def list_missed_sources(cluster: Cluster) -> list[StaleSource]:
+    """Return the sources that do not answer, except for libvirt where no VM needs it."""
+    silent = (node for node in cluster.nodes if node.hypervisor.is_silent)
+    unneeded = {("libvirt", node.name) for node in silent if not needs_libvirt(cluster, node)}
+    return [each for each in cluster.stale if (each.source, each.node) not in unneeded]
+
+
+def runs_libvirt(resource: Resource) -> bool:
+    """Return whether this resource of the cluster is libvirt's daemon."""
+    return MONOLITHIC in resource.agent or MODULAR in resource.agent
 
 
 def why_no_libvirt(cluster: Cluster, name: str | None) -> str | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
-from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.hosts import needs_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.pauses import UNNOTICED, advise_on_pause
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import (
@@ -77,10 +77,11 @@ def of_node(cluster: Cluster, node: Node) -> PlacementReasons:
     reasons = [f"{closed}: nothing is started there"] if closed is not None else []
     if (unfit := why_cannot_host(cluster, node.name)) is not None:
         reasons.append(f"{unfit}, so no VM can run there")
-    elif (down := why_no_libvirt(cluster, node.name)) is not None:
+    elif (down := why_no_libvirt(cluster, node.name)) and needs_libvirt(cluster, node):
         reasons.append(f"{down}: VMs cannot be started there")
         reasons.append("running guests do not need libvirt, but cannot be migrated or stopped")
-        reasons.append(f"on {node.name}, check `systemctl status libvirtd virtqemud`")
+        units = node.hypervisor.daemons.main or "libvirtd virtqemud"
+        reasons.append(f"on {node.name}, check `systemctl status {units}`")
     if node.health is not None:
         reasons.append(f"its health is {node.health}")
     reasons += [

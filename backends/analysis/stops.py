@@ -49,8 +49,8 @@ def why_fenced(cluster: Cluster, stopped: Collection[str]) -> str | None:
 
 
 def why_start_fences(cluster: Cluster, actions: Iterable[Action]) -> str | None:
-    """Without libvirt a start times out, and the stop after it fails. A node without guests may be
-    fenced for that."""
+    """Without libvirt a start times out, and the stop after it fails. This names only nodes
+    with guests, since a failover is worth the fencing of an empty one."""
     for action in actions:
         guests = [vm.id for vm in cluster.vms if action.target in vm.nodes and not vm.missing]
         if guests and why_start_fails(cluster, action):

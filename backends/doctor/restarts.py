@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.doctor.check import Check
-from backends.doctor.checks.guest import drift, next_start, stored
+from backends.doctor.checks.guest import daemons, drift, next_start, stored
 from backends.doctor.checks.resource import domain_file
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domain
@@ -25,6 +25,7 @@ _HOOKS = Probe.of(
 
 def _probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield _HOOKS
+    yield from daemons.probes(context, node)
     yield from domain_file.probes(context, node)
 
 
@@ -59,6 +60,9 @@ def why_start_fails(
         return why
     if not is_ready:
         return None
+    file = stored.file_on(context, vm, node)
+    if file is not None and (daemon := daemons.find_missing(context, file, node)):
+        return f"{daemon} is stopped on {node}"
     if context.output(node, _HOOKS.name).stdout:
         return None  # A hook may activate a volume, or create a bridge.
     if lacks := next_start.list_lacks(context, vm, node):

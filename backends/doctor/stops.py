@@ -22,7 +22,8 @@ from backends.doctor.probes import DOMAINS, USER, domain, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
 from backends.model.cluster import VM
-from backends.model.findings import Doubt, Finding, Probe, Report, State, Topic
+from backends.model.daemons import is_down
+from backends.model.findings import Code, Doubt, Finding, Probe, Report, State, Topic
 from backends.model.impact import Impact, Start, Stop
 from backends.model.replace import replace
 from backends.model.text import with_reason
@@ -154,4 +155,5 @@ def _report_undescribed(context: CheckContext) -> Iterator[Finding]:
             vm=vm.id,
             doubt=Doubt.NO_ANSWER if is_late else Doubt.CANNOT_ASK,
             impact=Impact(stop=Stop.UNKNOWN),
+            code=Code.DAEMON if is_down(output.stderr) else None,
         )

@@ -15,6 +15,7 @@ from functools import cached_property
 import msgspec
 from msgspec import Struct
 
+from backends.model.daemons import Daemons
 from backends.model.record import Record
 from backends.model.resources import FailCount, Resource
 from backends.model.shutdown import NO_SHUTDOWN, Shutdown
@@ -116,6 +117,9 @@ class LibvirtStatus(msgspec.Struct, frozen=True):
     emulator: str | None = None
     is_late: bool = False
     """Whether the node answers, while a call to its libvirt has not returned."""
+    daemons: Daemons = Daemons()
+    lacks_virsh: bool = False
+    """Whether virsh is not installed. The agent's probes and stops then succeed without libvirt."""
 
     @property
     def is_slow(self) -> bool:
@@ -194,6 +198,8 @@ class Obstacle(msgspec.Struct, frozen=True):
     needs: str | None = None
     """The resource that would have to run there first."""
     is_of_ticket: bool = False
+    is_of_location: bool = False
+    """Whether it follows from the site's location constraints."""
 
 
 class ConstraintKind(StrEnum):

@@ -102,6 +102,8 @@ def _hypervisor(node: Node, now: float) -> Iterator[Content]:
         yield styled("✔ answers", Tone.OK)
         yield field("libvirt", hypervisor.libvirt)
         yield field("QEMU", hypervisor.emulator)
+        if hypervisor.daemons.stopped:
+            yield field("stopped", ", ".join(hypervisor.daemons.stopped))
         return
     since = f", since {moment_text(hypervisor.since, now)}" if hypervisor.since else ""
     word = "not reachable" if hypervisor.state is HypervisorState.DOWN else "not known"

@@ -36,6 +36,7 @@ from backends.analysis.health.problems import (
     one_for_each_fault,
 )
 from backends.analysis.health.sightings import describe_sighting, step_for_sighting
+from backends.analysis.hosts import needs_libvirt
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import failed_migration, places
@@ -274,7 +275,7 @@ def _fault_of(cluster: Cluster, node: Node) -> str:
     if node.state in LOST:
         return fault_of_lost(cluster, node.name)
     silent = node.hypervisor.is_silent or any(each.node == node.name for each in cluster.stale)
-    return f"libvirt on {node.name}" if silent else ""
+    return f"libvirt on {node.name}" if silent and needs_libvirt(cluster, node) else ""
 
 
 _NODE_PROBLEMS = {
@@ -360,6 +361,8 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
     silent = {each.source: each.reason for each in stale if each.node == name}
     if node.hypervisor.is_silent and node.state is NodeState.ONLINE:
         silent["libvirt"] = node.hypervisor.reason or "no reason given"
+    if "libvirt" in silent and not needs_libvirt(cluster, node):
+        del silent["libvirt"]
     for source, reason in silent.items():
         text = f"{source} on {name} does not answer: {reason}"
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, node=name, fault=fault)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
-from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
+from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
@@ -66,6 +66,10 @@ def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[s
     elif not node.can_host:
         yield f"{name} cannot take it: {why_no_vm_starts(node.state)}"
     elif (down := why_no_libvirt(cluster, name)) is not None:
+        for vm in known:
+            if is_banned(vm, name):  # To start libvirt there would not help.
+                yield from _objections_there(vm, name)
+                yield _why_not_there(cluster, vm.id, name, None)
         yield f"{down}: no VM can be started there"
     for vm in known:
         yield from _objections_there(vm, name)

@@ -8,19 +8,28 @@ from __future__ import annotations
 import re
 
 from backends.clusters.ssh import Host
+from backends.model import daemons
 from backends.model.errors import NotPermitted, VmferryError
 from backends.model.failures import cite
 
 GET_PERMISSION = "use --sudo, log in as root, or add the login to the group libvirt"
 
-_CONNECT = 'LC_ALL=C virsh -q -c qemu:///system uri 2>&1; echo "$?"'
+_CONNECT = rf"""{daemons.SCRIPT}
+printf '\0'; LC_ALL=C virsh -q "$@" -c qemu:///system uri 2>&1; echo "$?"
+"""
 _NOT_INSTALLED = "127"
-_DENIED = re.compile(r"denied|not permitted|authentication|authoriz|polkit", re.IGNORECASE)
-_NOBODY_LISTENS = re.compile(r"/(\w+)-sock': (?:No such file|Connection refused)")
+_NOBODY_LISTENS = re.compile(r"/(\w+)-sock(?:-ro)?': (?:No such file|Connection refused)")
 
 
 class LibvirtDown(VmferryError):
     """Seen on the node itself: libvirt does not run or does not answer. Guests may still run."""
+
+    daemon: str | None = None
+    """The daemon to start, if that is known."""
+
+
+class VirshMissing(LibvirtDown):
+    """The node has no virsh."""
 
 
 async def check_daemon(host: Host) -> None:
@@ -28,26 +37,48 @@ async def check_daemon(host: Host) -> None:
 
     Raises `Unreachable` or `TimedOut` if that is not known.
     """
-    answer = await host.run(("sh", "-c", _CONNECT))
-    said, _, status = answer.stdout.decode(errors="replace").strip().rpartition("\n")
-    if error := _explain(status, said.strip(), host.name):
-        raise error
+    setup, said = await _connect(host)
+    if daemons.is_down(said):
+        raise _explain(setup, said, host.name)
+    if not daemons.is_denied(said):
+        return
+    if daemons.MODULAR not in daemons.list_sockets(setup):
+        # The denial may be that of virtproxyd. Any login can look behind it read-only.
+        setup, said = await _connect(host, "--readonly")
+        is_modular = daemons.parse_daemons(setup).main == daemons.MODULAR
+        if is_modular and _find_closed_socket(said) == daemons.MODULAR:
+            raise _explain(setup, said, host.name)
+    what = "this login may not open libvirt's socket"
+    raise NotPermitted(what, where=host.name, fix=GET_PERMISSION)
 
 
-def _explain(status: str, said: str, node: str) -> VmferryError | None:
+async def _connect(host: Host, *options: str) -> tuple[str, str]:
+    """Return the output of `daemons.SCRIPT`, and that of virsh. Raises `VirshMissing`."""
+    answer = await host.run(("sh", "-c", _CONNECT, "sh", *options))
+    setup, _, rest = answer.stdout.decode(errors="replace").rpartition("\0")
+    said, _, status = rest.strip().rpartition("\n")
     if status == _NOT_INSTALLED:
-        return LibvirtDown("virsh is not installed there", where=node, fix="install libvirt")
-    if "failed to connect to the hypervisor" not in said:
-        return None
-    if _DENIED.search(said):
-        # The resource agent runs as root, so it may well be able to connect.
-        return NotPermitted(
-            "this login may not open libvirt's socket", where=node, fix=GET_PERMISSION
+        raise VirshMissing("virsh is not installed there", where=host.name, fix="install libvirt")
+    return setup, said.strip()
+
+
+def _find_closed_socket(said: str) -> str | None:
+    found = _NOBODY_LISTENS.search(said)
+    return found[1] if found else None
+
+
+def _explain(setup: str, said: str, node: str) -> LibvirtDown:
+    socket, daemon = _find_closed_socket(said), daemons.parse_daemons(setup).main
+    if socket == daemons.MODULAR and (daemon is None or "libvirt" in daemons.list_sockets(setup)):
+        # Without any socket, virsh only names its built-in default, so the set-up counts for more.
+        daemon = daemons.MODULAR
+    name = daemon or "libvirtd, or virtqemud"
+    if socket is not None:
+        error = LibvirtDown("libvirt is not running there", where=node, fix=f"start {name}")
+    else:
+        cause = cite(said.splitlines()[-1].removeprefix("error: "))
+        error = LibvirtDown(
+            f"virsh cannot connect there ({cause})", where=node, fix=f"check {name}"
         )
-    if socket := _NOBODY_LISTENS.search(said):
-        # libvirt-sock belongs to the monolithic daemon, or to the proxy of the modular ones.
-        daemon = "libvirtd, or virtqemud" if socket[1] == "libvirt" else socket[1]
-        return LibvirtDown("libvirt is not running there", where=node, fix=f"start {daemon}")
-    cause = cite(said.splitlines()[-1].removeprefix("error: "))
-    fix = "check libvirtd, or virtqemud"
-    return LibvirtDown(f"virsh cannot connect there ({cause})", where=node, fix=fix)
+    error.daemon = daemon
+    return error

@@ -18,7 +18,6 @@ SCRIPT = (
     'grep -EHs "^(MemFree|MemAvailable|Buffers|Cached):|^[0-9]" /proc/meminfo'
     " /sys/kernel/mm/hugepages/*/free_hugepages /sys/kernel/mm/hugepages/*/nr_hugepages; true"
 )
-COMMAND = ("sh", "-c", SCRIPT)
 _LINE = re.compile(r"(\w+): +(\d{1,15}) kB$", re.MULTILINE)
 _HUGE = re.compile(r"/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})$", re.MULTILINE)
 _HAS_HUGE = re.compile(r"_hugepages:[1-9]")

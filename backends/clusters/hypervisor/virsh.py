@@ -16,6 +16,7 @@ from backends.clusters.hypervisor import meminfo, stats, virsh_output, workers
 from backends.clusters.hypervisor.stats import Job, Sample
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.process_io import Process, lines_of
+from backends.model import daemons
 from backends.model.errors import Unreachable
 from backends.model.replace import replace
 
@@ -29,7 +30,7 @@ listen() {{ virsh event --all --loop >&3 2>&3 & listener=$!; }}
 keep_listening() {{ [ -z "$listener" ] || kill -0 "$listener" 2>/dev/null || listen; }}
 while read -r request domain; do
   case $request in
-    node) {meminfo.SCRIPT}; ({workers.SCRIPT}) ;;
+    node) {meminfo.SCRIPT}; {daemons.SCRIPT}; ({workers.SCRIPT}) ;;
     sample)
       virsh "nodeinfo; nodecpustats; nodememstats; $domains --cpu-total --balloon --vcpu" &&
         keep_listening ;;
@@ -87,7 +88,7 @@ class VirshClient:
         return self._last
 
     async def read_node(self) -> str:
-        """What `meminfo.SCRIPT` and `workers.SCRIPT` print."""
+        """Return what the scripts of `meminfo`, `daemons` and `workers` print."""
         return (await self._ask("node"))[1]
 
     async def touch_domains(self) -> None:

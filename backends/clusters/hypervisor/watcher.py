@@ -18,7 +18,7 @@ from backends.aio.race import cancel, until_one_ends
 from backends.backend import Console
 from backends.clusters.hypervisor import meminfo, workers
 from backends.clusters.hypervisor.console import domain_console
-from backends.clusters.hypervisor.daemon import LibvirtDown, check_daemon
+from backends.clusters.hypervisor.daemon import LibvirtDown, VirshMissing, check_daemon
 from backends.clusters.hypervisor.meminfo import NodeMemory
 from backends.clusters.hypervisor.stats import (
     SHORTEST_NS,
@@ -31,8 +31,10 @@ from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
+from backends.model import daemons
 from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
 from backends.model.errors import NotPermitted, Refused, TimedOut, Unreachable, VmferryError
+from backends.model.replace import replace
 
 if TYPE_CHECKING:
     from backends.clusters.hypervisor.client import LibvirtClient
@@ -60,8 +62,9 @@ MEMORY_EVERY_S = 60.0
 """How often the node's available memory is read. It is also read after domains have come or gone,
 once there is a sign that they have changed it."""
 _MEMORY_APART_S = 0.5
-_MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{workers.SCRIPT}")
-"""Both are needed before the first sample is shown. One command costs less than two."""
+_READ_NODE = ("sh", "-c", f"{meminfo.SCRIPT}\n{daemons.SCRIPT}\n{workers.SCRIPT}")
+"""All are needed before the first sample is shown. One command costs less than three."""
+_READ_NODE_AGAIN = ("sh", "-c", f"{meminfo.SCRIPT}\n{daemons.SCRIPT}")
 _NODE_WITHIN_S = 10.0
 _EXPLAINED_WITHIN_S = 5.0
 _ALIVE_WITHIN_S = 1.0
@@ -125,6 +128,7 @@ class Watcher:
         self._late_call: asyncio.Future[Any] | None = None
         self._spares_workers = False
         self._memory: NodeMemory | None = None
+        self._daemons = daemons.Daemons()
         self._sample: Sample | None = None
         self.view = NodeSample(LibvirtStatus())
 
@@ -309,13 +313,14 @@ class Watcher:
             await self._pause(pause_s)
 
     async def _check_node(self) -> None:
-        answer = await self._host.run(_MEMORY_AND_WORKERS, timeout_s=_NODE_WITHIN_S)
+        answer = await self._host.run(_READ_NODE, timeout_s=_NODE_WITHIN_S)
         self._take_node(answer.stdout.decode(errors="replace"))
 
     def _take_node(self, text: str) -> None:
-        """Take the first reading of the node's memory. Raises `Unreachable` if too many workers
+        """Take the first reading of the node. Raises `Unreachable` if too many workers
         are busy to risk one more call that may hang."""
         self._memory = meminfo.parse(text)
+        self._daemons = daemons.parse_daemons(text)
         self._spares_workers = True
         workers.check(text, self._node)
         self._spares_workers = False
@@ -331,8 +336,9 @@ class Watcher:
             self._is_memory_due.clear()
             self._has_other_guests = False
             with suppress(VmferryError):
-                answer = await self._host.run(meminfo.COMMAND)
-                self._memory = meminfo.parse(answer.stdout.decode(errors="replace"))
+                answer = await self._host.run(_READ_NODE_AGAIN)
+                text = answer.stdout.decode(errors="replace")
+                self._memory, self._daemons = meminfo.parse(text), daemons.parse_daemons(text)
                 self._show(self.view.hypervisor, self._sample)
 
     async def _answer(self, call: Awaitable[T], within_s: float | None = None) -> T:
@@ -373,10 +379,10 @@ class Watcher:
 
     async def _explained(self, error: VmferryError) -> VmferryError:
         """The error that the node itself reports, if it explains more than this one."""
-        if isinstance(error, LibvirtDown | NotPermitted):
+        if isinstance(error, LibvirtDown):
             return error
         if not self._host.connected:
-            if isinstance(error, Unreachable):
+            if isinstance(error, Unreachable | NotPermitted):
                 return error  # it says why there is no connection
             return Unreachable("the connection to the node was lost", where=self._node)
         if self._spares_workers:
@@ -384,8 +390,10 @@ class Watcher:
         try:
             async with asyncio.timeout(_EXPLAINED_WITHIN_S * self._host.pace.factor):
                 await check_daemon(self._host)
+        except LibvirtDown as down:
+            return down
         except VmferryError as better:
-            return better
+            return error if isinstance(error, NotPermitted) else better
         except TimeoutError:
             pass
         return error
@@ -402,11 +410,14 @@ class Watcher:
         now = self.view.hypervisor
         since = now.since if now.state is not HypervisorState.UP else None
         reason = f"{error.what}; {error.fix}" if error.fix else error.what
-        self._show(LibvirtStatus(state, reason, since or time.time(), is_late=is_late))
+        if isinstance(error, LibvirtDown) and not is_late:
+            self._daemons = daemons.Daemons(error.daemon)
+        status = LibvirtStatus(state, reason, since or time.time(), is_late=is_late)
+        self._show(replace(status, lacks_virsh=isinstance(error, VirshMissing)))
 
     def _show(self, hypervisor: LibvirtStatus, sample: Sample | None = None) -> None:
         self._sample = sample
         shown = meminfo.corrected(sample, self._memory) if sample is not None else None
-        self.view = NodeSample(hypervisor, shown)
+        self.view = NodeSample(replace(hypervisor, daemons=self._daemons), shown)
         self._has_new_view.set()
         self._changed()

@@ -39,6 +39,7 @@ from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
 from backends.operations.core.bystanders import warn_of_stopped_storage
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
+from backends.operations.core.libvirt import warn_of_unknown, why_probe_fences, why_target_is_fenced
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.outlook import Outlook, describe_safeguards
 from backends.operations.core.overview import add_overview, add_refused_rows
@@ -78,6 +79,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     cluster = with_on_fail_block(context.backend.cluster, draft.protected)
     cluster = draft.safeguards.apply_to(cluster)
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
+    proposal = await _refuse_fencing(proposal)
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
     proposal = await _add_losses(_add_risks(cluster, proposal))
@@ -144,6 +146,19 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
         for node in denials
     )
     return replace(draft, warnings=(*draft.warnings, *warnings))
+
+
+async def _refuse_fencing(draft: Proposal[P]) -> Proposal[P]:
+    """Refuse a draft that would get a node without libvirt fenced. A rescue checks each of its
+    steps instead."""
+    if draft.refusal is not None or draft.is_urgent:
+        return draft
+    backend = draft.context.backend
+    refusal = why_target_is_fenced(backend.cluster, draft.actions, draft.stopped)
+    refusal = refusal or await why_probe_fences(backend, draft.commands)
+    if refusal is None:
+        return draft
+    return replace(draft, refusal=refusal, commands=(), main_commands=(), forecast=(), risks=())
 
 
 async def _read_facts(draft: AnyProposal) -> Judgement:
@@ -354,6 +369,7 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
             if (why := why_migration_fails(cluster, action))
         ),
         *unknown_libvirt(cluster, actions, unanswered),
+        *warn_of_unknown(cluster, actions),
         *(risk for risk in risks(cluster, live, targets) if risk not in standing),
     )
     return replace(draft, warnings=(*warnings, *draft.warnings), risks=(*draft.risks, *standing))

@@ -41,7 +41,7 @@ async def rule_out_copies(
         if (doubt := await _require_powered_off(backend, node.name)) is not None
     ]
     probed = {resource for resource, _ in probed_by(commands)}
-    released = set(_find_released(backend.cluster, commands)) - probed
+    released = set(find_released(backend.cluster, commands)) - probed
     started = {a.resource for a in actions if a.revives and backend.cluster.vm(a.resource)} - probed
     if not released and not started:
         return (), tuple(doubts)
@@ -132,7 +132,7 @@ async def _require_powered_off(backend: Backend, node: str) -> Unchecked | None:
     raise Refused(f"{node} is not powered off: it answers{running}", fix="cut its power first")
 
 
-def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
+def find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
     """Yield the VMs that Pacemaker leaves alone now, and manages again after these commands."""
     meanings = {command.meaning for command in commands}
     everything = cluster.maintenance and build.delete_option("maintenance-mode").meaning in meanings

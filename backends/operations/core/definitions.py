@@ -8,7 +8,7 @@ from backends.model.findings import NO_ANSWER, Facts, Probe
 
 INACTIVE, LIVE, _FILE = "definition", "guest xml", "definition file"
 _READ = '[ -e "$1" ] || [ -L "$1" ] || exit 3; cat -- "$1"'
-_NO_FILE = 3
+NO_FILE = 3
 
 
 def dump_probes(domain: str) -> tuple[Probe, Probe]:
@@ -32,7 +32,7 @@ def require_output(facts: Facts, domain: str, probe: str) -> str:
 
 
 def lacks_file(facts: Facts) -> bool:
-    return facts.outputs.get(_FILE, NO_ANSWER).exit_status == _NO_FILE
+    return facts.outputs.get(_FILE, NO_ANSWER).exit_status == NO_FILE
 
 
 def read_file(facts: Facts, domain: str) -> str | None:

@@ -59,7 +59,7 @@ class Losses(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     """About devices that a start drops, and guests that may not start again where they stop."""
     refusal: str | None = None
-    """Names the guests that would be stopped for a start that is sure to fail."""
+    """Names the guests whose stop, or the start for which they stop, is sure to fail."""
 
 
 class _Trip(Struct, frozen=True):
@@ -227,8 +227,20 @@ async def _judge_stops(
         else:
             not_checked += _list_unchecked_starts(report, trip)
     warnings = tuple(each for trip in trips for each in _warn_of_next_start(report, trip))
-    refusal = _describe_failing_starts(report.failing_starts)
+    refusal = _why_stop_fences(report, trips) or _describe_failing_starts(report.failing_starts)
     return Losses(tuple(map(_convert, losses)), tuple(not_checked), warnings, refusal)
+
+
+def _why_stop_fences(report: Report, trips: Sequence[_Trip]) -> str | None:
+    """Name a libvirt that has just refused virsh. The cluster state may not show that yet."""
+    unstoppable = {each.vm for each in report.findings if each.code is Code.DAEMON}
+    for trip in trips:
+        if trip.vm in unstoppable:
+            return (
+                f"libvirt is down on {trip.source}: {trip.vm} could not be shut down there, "
+                "and the node would be fenced"
+            )
+    return None
 
 
 def _list_unchecked_starts(report: Report, trip: _Trip) -> Iterator[Unchecked]:

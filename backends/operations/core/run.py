@@ -43,6 +43,7 @@ from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_checked, require_live, require_newest_data
+from backends.operations.core.libvirt import why_target_is_fenced
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.losses import (
     find_losses,
@@ -390,6 +391,8 @@ class Run(Sender, frozen=True, kw_only=True):
         await self.backend.wait_for_libvirt(find_acting_nodes(self.cluster, caused))
         if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, caused):
             raise Refused(why, fix="get libvirt to work there first")
+        if why := why_target_is_fenced(self.cluster, actions, stopped):
+            raise Refused(why)
         stoppable = [*self.stoppable, *(each.resource for each in diverted)]
         await self.allowing(stoppable).require_live(caused)
         return actions

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 
 from backends.aio.limits import stretch
+from backends.analysis.hosts import runs_libvirt
 from backends.backend import Backend, ticking
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
@@ -26,7 +27,7 @@ def has_libvirt(node: Node) -> bool:
 
 def manages_libvirt(cluster: Cluster) -> bool:
     """Whether Pacemaker starts libvirt, which then does not run in a standby."""
-    return any("libvirtd" in each.agent or "virtqemud" in each.agent for each in cluster.resources)
+    return any(map(runs_libvirt, cluster.resources))
 
 
 async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:

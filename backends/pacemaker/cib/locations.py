@@ -179,12 +179,12 @@ def current_obstacles(
         if not is_cli_constraint(name):
             exclusive = location.get("resource-discovery") == "exclusive"
             for node, why in _why_not(name, scores, situations, exclusive=exclusive):
-                yield from ((vm, Obstacle(node, why)) for vm in vms)
+                yield from ((vm, Obstacle(node, why, is_of_location=True)) for vm in vms)
     if truth(configured.options.get("symmetric-cluster")) is False:
         why = "symmetric-cluster is false, and no constraint lets it run there"
         for vm in {name for names in members.values() for name in names}:
             for node in situations.keys() - wanted.get(vm, set()):
-                yield vm, Obstacle(node, why)
+                yield vm, Obstacle(node, why, is_of_location=True)
 
 
 class Restriction(Struct, frozen=True):

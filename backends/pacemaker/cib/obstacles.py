@@ -19,7 +19,12 @@ from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.colocations import Colocation, Members, colocations, missing_tickets
 from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import current_obstacles, members_of, read_restrictions
+from backends.pacemaker.cib.locations import (
+    current_obstacles,
+    is_cli_constraint,
+    members_of,
+    read_restrictions,
+)
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import number, truth
@@ -129,7 +134,9 @@ def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tu
             if ban.restricts(needs) and vm not in members[ban.resource]:
                 state = "being promoted" if ban.promoted else "running"
                 why = f"it needs {ban.resource}, which {ban.id} keeps from {state} there"
-                yield from ((vm, Obstacle(node, why)) for node in ban.banned)
+                is_lasting = not ban.promoted and not is_cli_constraint(ban.id)
+                for node in ban.banned:
+                    yield vm, Obstacle(node, why, is_of_location=is_lasting)
 
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:

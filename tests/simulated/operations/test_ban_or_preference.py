@@ -99,12 +99,12 @@ async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal:
         assert (backend.world.guest("web1").boots, unfinished(journal)) == (1, [])
 
 
-async def test_the_plan_says_why_a_migration_would_stop_the_guest(journal: Journal) -> None:
+async def test_migration_that_would_get_its_target_fenced_is_refused(journal: Journal) -> None:
     async with calm() as backend:
         backend.world.stop_libvirt("bravo")
         await backend.refresh()
         context = Context(backend, journal, policy=MigrationPolicy(protect=False))
         change = planned(backend, ChangeKind.PREFER, "web1", node="bravo")
         proposal = await propose_change(context, change)
-        assert proposal.stopped == ("web1",)
-        assert any("libvirt is down on bravo" in warning for warning in proposal.warnings)
+        assert "libvirt is down on bravo" in proposal.refusal
+        assert "bravo would be fenced" in proposal.refusal

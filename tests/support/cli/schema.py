@@ -37,6 +37,7 @@ class DomainSchema(Strict):
 class HypervisorSchema(Strict):
     libvirt: str | None
     qemu: str | None
+    stopped_daemons: list[str]
     state: Literal["up", "down", "unknown"]
     reason: str | None
 

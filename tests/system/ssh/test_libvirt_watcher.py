@@ -8,21 +8,24 @@ import os
 import pytest
 
 from backends.aio.race import cancel
-from backends.clusters.hypervisor import watcher
+from backends.clusters.hypervisor import daemon, watcher
 from backends.clusters.ssh import LocalHost
 from backends.command_log import CommandLog
+from backends.model import daemons
 from backends.model.cluster import HypervisorState
 from support.waiting import until
 
 
 @pytest.fixture
 async def watch(tmp_path, monkeypatch):
-    """Return a function that starts a watcher, with this script as the node's virsh."""
+    """Return a function that starts a watcher, with this script as the node's virsh. `setup`
+    stands in for the script that lists its daemons."""
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setattr(watcher, "load_client", lambda: None)
     host, tasks = LocalHost("here", CommandLog()), []
 
-    def start(virsh):
+    def start(virsh, setup=""):
+        monkeypatch.setattr(daemon, "_CONNECT", daemon._CONNECT.replace(daemons.SCRIPT, setup))
         for name, script in (("virsh", virsh), ("virt-admin", "exit 1")):
             (tmp_path / name).write_text(f"#!/bin/sh\ncd {tmp_path}\n{script}\n")
             (tmp_path / name).chmod(0o755)
@@ -50,6 +53,17 @@ async def test_libvirt_is_down_if_virsh_cannot_connect_although_it_may(watch, er
     watching = watch(f'echo "{said}" >&2; exit 1')
     await until(lambda: reason in (watching.view.hypervisor.reason or ""), "the reason")
     assert watching.view.hypervisor.state is HypervisorState[state]
+
+
+async def test_login_without_permission_sees_that_virtqemud_is_stopped(watch):
+    virsh = """echo "error: failed to connect to the hypervisor"
+    case $* in
+      *--readonly*) echo "error: '/run/libvirt/virtqemud-sock-ro': No such file or directory" ;;
+      *) echo "error: '/run/libvirt/libvirt-sock': Permission denied" ;;
+    esac; exit 1"""
+    watching = watch(virsh, setup="echo /usr/sbin/virtqemud")
+    await until(lambda: watching.view.hypervisor.reason, "the reason")
+    assert watching.is_stopped and watching.view.hypervisor.reason.endswith("start virtqemud")
 
 
 async def test_libvirt_is_not_down_if_only_a_sample_fails(watch):

@@ -13,13 +13,14 @@ from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.health.text import step_text
+from backends.analysis.hosts import list_missed_sources, needs_libvirt
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.failures import cite
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
+from backends.model.text import UNKNOWN, all_of, bytes_text, clock_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
 from tui.cli.options import Command
@@ -99,7 +100,7 @@ def headline(cluster: Cluster) -> str:
 def staleness(cluster: Cluster) -> Iterator[str]:
     """One sentence for each reason why sources of the cluster state do not answer."""
     by_cause: dict[tuple[str, str], list[StaleSource]] = {}
-    for stale in cluster.stale:
+    for stale in list_missed_sources(cluster):
         by_cause.setdefault((stale.source, stale.reason), []).append(stale)
     for (source, reason), group in by_cause.items():
         nodes = ", ".join(stale.node for stale in group if stale.node)
@@ -143,10 +144,6 @@ def _show_nodes(cluster: Cluster) -> None:
 
 
 def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
-    libvirt = node.hypervisor
-    tone = Tone.WARNING if libvirt.is_silent else None
-    is_explained = any(stale.reason == libvirt.reason for stale in cluster.stale)
-    reason = None if is_explained else libvirt.reason
     return (
         Cell(node.name),
         Cell(_node_state(node), _NODE_TONE.get(node.state)),
@@ -154,8 +151,20 @@ def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
         Cell(bytes_text(node.memory_used_bytes), right=True),
         Cell(bytes_text(node.memory_bytes), right=True),
         Cell(str(sum(node.name == vm.node for vm in cluster.vms)), right=True),
-        Cell(": ".join(filter(None, (libvirt.state.value, reason))), tone),
+        _libvirt_cell(cluster, node),
     )
+
+
+def _libvirt_cell(cluster: Cluster, node: Node) -> Cell:
+    libvirt, state = node.hypervisor, node.hypervisor.state.value
+    if libvirt.is_silent and not needs_libvirt(cluster, node):
+        return Cell(f"{state}, not needed", Tone.QUIET)
+    if libvirt.daemons.stopped and not libvirt.is_silent:
+        return Cell(f"{state}, {all_of(libvirt.daemons.stopped)} stopped")
+    tone = Tone.WARNING if libvirt.is_silent else None
+    is_explained = any(stale.reason == libvirt.reason for stale in cluster.stale)
+    reason = None if is_explained else libvirt.reason
+    return Cell(": ".join(filter(None, (state, reason))), tone)
 
 
 def _node_state(node: Node) -> str:

@@ -176,6 +176,7 @@ def node_document(node: Node) -> Document:
             "reason": node.hypervisor.reason,
             "libvirt": node.hypervisor.libvirt,
             "qemu": node.hypervisor.emulator,
+            "stopped_daemons": list(node.hypervisor.daemons.stopped),
         },
     }
 

@@ -52,5 +52,5 @@ def test_a_guest_matters_only_with_shared_memory_or_huge_pages(pool, cached_gib,
 
 
 def test_this_machine_answers() -> None:
-    done = subprocess.run(meminfo.COMMAND, capture_output=True, text=True, check=True)
+    done = subprocess.run(("sh", "-c", meminfo.SCRIPT), capture_output=True, text=True, check=True)
     assert meminfo.parse(done.stdout) is not None
