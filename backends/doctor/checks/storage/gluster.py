@@ -48,13 +48,15 @@ from backends.model.replace import replace
 TYPES = frozenset({"fuse.glusterfs", "glusterfs"})
 HEALS = Probe(
     "gluster heals",
-    "volumes=$(gluster volume list) || exit\n"
+    "volumes=$(gluster --log-file=/dev/null volume list) || exit\n"
     "for volume in $volumes; do\n"
-    '  echo "#volume $volume"; gluster volume heal "$volume" info || status=1\n'
+    '  echo "#volume $volume"\n'
+    '  gluster --log-file=/dev/null --nolog volume heal "$volume" info || status=1\n'
     "done\n"
     'exit "${status:-0}"',
     60,
 )
+"""Without the options, each call adds 1 kB to cli.log, and 8 kB to each volume's glfsheal log."""
 _CHECK = _PROTOCOL = "gluster"
 _USES = TYPES | {_PROTOCOL}
 _PORT = "24007"
