@@ -14,6 +14,7 @@ from pathlib import Path
 from backends.clusters.hypervisor.daemon import GET_PERMISSION, check_daemon
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.relay import local_socket
+from backends.model.distribution import Package, advise_install
 from backends.model.errors import NotPermitted, Unreachable
 
 SOCKETS = ("/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock")
@@ -50,7 +51,8 @@ async def libvirt_socket(host: Host, sockets: Sequence[str] = SOCKETS) -> AsyncI
                 "sshd does not forward libvirt's socket, and no virt-ssh-helper, nc or socat is"
                 " installed to relay it",
                 where=host.name,
-                fix="install netcat, or set AllowStreamLocalForwarding in sshd_config",
+                fix="set AllowStreamLocalForwarding in sshd_config, or "
+                f"{advise_install(Package.NETCAT, None)}",
             )
         process = await stack.enter_async_context(host.interact(command))
         yield await stack.enter_async_context(local_socket(process))

@@ -21,6 +21,7 @@ from backends.doctor.checks.network.listener_fixes import (
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
+from backends.model.daemons import MODULAR, MONOLITHIC
 from backends.model.distribution import (
     Package,
     install_fixes,
@@ -160,9 +161,12 @@ def _fixes_for_no_virsh() -> tuple[Fix, ...]:
 
 
 def _fixes_for_no_answer(daemon: Daemon) -> tuple[Fix, ...]:
-    """If no daemon runs, the node may have libvirtd or the modular daemons."""
+    """Start the node's daemon. Name both kinds if it is not known which it has."""
     modular = Fix(("systemctl start virtqemud.socket",))
-    return (modular,) if daemon.modular else (Fix(("systemctl start libvirtd",)), modular)
+    if daemon.modular:
+        return (modular,)
+    monolithic = Fix(("systemctl start libvirtd",))
+    return (monolithic,) if daemon.is_monolithic else (monolithic, modular)
 
 
 def _judge_transport(
@@ -289,8 +293,11 @@ def daemon_of(context: CheckContext, node: str) -> Daemon:
     processes = _Processes.of(context.output(node, PROCESSES.name).lines).commands
     states = dict(zip(UNITS, context.output(node, ACTIVE.name).lines, strict=False))
     active = frozenset(unit for unit, state in states.items() if state.strip() == "active")
+    known = context.cluster.node(node)
+    main = known.hypervisor.daemons.main if known else None  # An idle daemon has no process.
     modular = "libvirtd" not in processes and (
-        "virtproxyd" in processes
+        main == MODULAR
+        or "virtproxyd" in processes
         or "virtqemud" in processes
         or any(unit.startswith(("virtproxyd", "virtqemud")) for unit in active)
     )
@@ -304,6 +311,7 @@ def daemon_of(context: CheckContext, node: str) -> Daemon:
     return Daemon(
         lacks_certificates=certificates.ok and "CERTIFICATE" not in certificates.stdout,
         modular=modular,
+        is_monolithic=main == MONOLITHIC,
         systemd=bool(states),
         active=active,
         settings=settings,

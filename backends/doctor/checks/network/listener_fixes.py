@@ -19,6 +19,8 @@ class Daemon(Struct, frozen=True):
     """The daemon for remote connections: libvirtd, or virtproxyd if the daemons are modular."""
 
     modular: bool = False
+    is_monolithic: bool = False
+    """Whether the node is known to use libvirtd. If neither is set, libvirtd is assumed."""
     systemd: bool = False
     active: frozenset[str] = frozenset()
     """The active systemd units."""
