@@ -19,6 +19,11 @@ class Release(NamedTuple):
     patch: int
 
     @property
+    def can_allow_unhealthy_nodes(self) -> bool:
+        """The meta attribute `allow-unhealthy-nodes` exists."""
+        return self >= Release(2, 1, 3)
+
+    @property
     def lets_lowest_operation_set_win(self) -> bool:
         """Among an operation's own meta attribute sets, the first one with the lowest
         score wins."""

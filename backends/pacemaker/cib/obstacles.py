@@ -141,7 +141,8 @@ def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tu
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:
     for primitive in configured.primitives():
-        if truth(primitive.meta().get("allow-unhealthy-nodes")) is not True:
+        is_exempt = truth(primitive.meta().get("allow-unhealthy-nodes"))
+        if not (is_exempt and configured.release.can_allow_unhealthy_nodes):
             yield primitive.id
 
 

@@ -18,6 +18,7 @@ from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.failures import cite
+from backends.model.fencings import get_local_time
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN, all_of, bytes_text, clock_text, moment_text, percent_text
@@ -253,7 +254,8 @@ def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:
 
 def _fencing(cluster: Cluster) -> Iterator[str]:
     for fencing in cluster.fencing:
-        when = f" {fencing.completed} (the node's time)" if fencing.completed else ""
+        completed = get_local_time(fencing)
+        when = f" {completed} (the node's time)" if completed else ""
         if fencing.at is not None:
             when = f" {moment_text(fencing.at, cluster.taken_at)}"
         yield f"{fencing.action} of {fencing.node}: {fencing.status}{when}"
