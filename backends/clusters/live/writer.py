@@ -39,6 +39,12 @@ class LiveWriter(Writer):
         if answer.exit_status == 0:
             return answer
         said = " ".join(answer.stderr.decode(errors="replace").split())
+        if host.uses_sudo and "ermission denied" in said:
+            raise NotPermitted(
+                f"{command.name} was denied even with sudo: {said}",
+                where=host.name,
+                fix="check root_squash of NFS, SELinux or AppArmor, and noexec in sudoers",
+            )
         if answer.exit_status == _INSUFFICIENT_PRIVILEGES or "ermission denied" in said:
             raise NotPermitted(
                 f"this login may not change the cluster: {said}",

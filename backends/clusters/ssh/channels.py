@@ -11,6 +11,7 @@ from typing import TypeAlias
 import asyncssh
 
 from backends.clusters.ssh.control_master import ControlMaster, MasterSession
+from backends.clusters.ssh.messages import IN_ENGLISH
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
@@ -34,7 +35,8 @@ def with_group_line(command: str, lifetime: Lifetime) -> str:
     are in /usr/sbin, which on Debian is in root's PATH only.
     """
     script = (
-        f'PATH=$PATH:/usr/sbin:/sbin; {lifetime.prefixes()}; line="vmferry runs as $$";'
+        f"PATH=$PATH:/usr/sbin:/sbin; {IN_ENGLISH}; {lifetime.prefixes()};"
+        ' line="vmferry runs as $$";'
         ' [ "$1" != setpriv ] || line="$line with setpriv";'
         ' echo "$line"; echo "$line" >&2; exec "$@"'
     )

@@ -15,6 +15,7 @@ from backends.aio.race import cancel
 from backends.backend import CommandResult, Console
 from backends.clusters.ssh import process_io, sudo
 from backends.clusters.ssh.credentials import Credentials
+from backends.clusters.ssh.messages import drop_warnings
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
 from backends.clusters.ssh.timeouts import IdleTimeout, Lifetime
 from backends.command_log import CommandLog
@@ -200,7 +201,7 @@ class Host(ABC):
             if packs:
                 answer = await self._unpacked(answer)
                 record.stdout = answer.stdout
-        return answer
+        return replace(answer, stderr=drop_warnings(answer.stderr))
 
     def _advise_on_timeout(self) -> str:
         return (
@@ -260,9 +261,10 @@ class Host(ABC):
                     status = await self._exit_status(process)
                     await reading
                     record.exit_status, record.stderr = status, errors.kept
-                    await self._judged_by_sudo(argv, CommandResult(status, b"", errors.kept))
+                    stderr = drop_warnings(errors.kept)
+                    await self._judged_by_sudo(argv, CommandResult(status, b"", stderr))
                     if status:
-                        said = cite(as_line(errors.kept)) or "no output"
+                        said = cite(as_line(stderr)) or "no output"
                         raise CommandFailed(
                             f"{argv[0]} ended with exit code {status} ({said})", where=self.name
                         )

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from backends.backend import Console
 from backends.clusters.ssh.host import Host
+from backends.clusters.ssh.messages import IN_ENGLISH
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.shell import open_local
@@ -68,7 +69,7 @@ class LocalHost(Host):
             asyncio.create_subprocess_exec(
                 "/bin/sh",
                 "-c",
-                f"PATH=$PATH:/usr/sbin:/sbin; set -- {command}; {lifetime.script()}",
+                f"PATH=$PATH:/usr/sbin:/sbin; {IN_ENGLISH}; set -- {command}; {lifetime.script()}",
                 stdin=PIPE,
                 stdout=PIPE,
                 stderr=PIPE,

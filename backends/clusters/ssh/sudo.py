@@ -1,7 +1,7 @@
 """Commands that run through sudo.
 
 A refusal cannot be recognized by its text, which may be in any language. Instead, `sudo -l` is
-asked whether the command is allowed. Where a password is concerned, sudo is made to speak English.
+asked whether the command is allowed. Only prompts and advice go by its English messages.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ export LC_ALL='' LANGUAGE='' LC_MESSAGES=C SUDO_ASKPASS=/bin/bash
 exec 3<&0
 printf '%s\\n' "$password" |
   sh -c 'BASH_ENV=/proc/$$/fd/5 sudo -A -p /dev/null "$@"; exit' sh "$@" 4<&0 <&3 5<<'END'
+echo "#vmferry askpass" >&2
 exec cat "${BASH_ENV%5}4"
 END
 """
@@ -44,9 +45,12 @@ no password would get it as input, and after a refusal the input would be tried 
 
 The askpass program has to ignore its argument, the prompt, to which sudo-rs adds words of its own.
 A temporary script would fail under `noexec`. So it is bash, which runs `BASH_ENV` before it looks
-at arguments. That prints the pipe, which has one attempt in it."""
+at arguments. That prints the pipe, which has one attempt in it. Its line on stderr marks the end
+of sudo's lecture, for `drop_warnings`."""
 _WANTS_PASSWORD = re.compile(rb"(password|authentication) is required")
 _WRONG_PASSWORD = re.compile(rb"^sudo.*(incorrect password|Authentication failed)", re.MULTILINE)
+_WANTS_TERMINAL = re.compile(rb"^sudo.*must have a tty", re.MULTILINE)
+_NOT_ALLOWED = re.compile(rb"not in the sudoers|is not allowed to|may not run sudo|can't do that")
 _NOTHING = ("--", "sh", "-c", ":")
 
 
@@ -119,15 +123,24 @@ def raise_if_refused(answer: CommandResult, query_status: int, where: str) -> Co
     """
     if query_status == _NO_SUDO:
         raise NotPermitted("sudo is not installed there", where=where, fix="log in as root")
-    if query_status == _REFUSED:
+    if query_status == _REFUSED or _WANTS_TERMINAL.search(answer.stderr):
         raise NotPermitted(
             f"sudo refuses ({cite(as_line(answer.stderr))})",
             where=where,
-            fix="type its password on a terminal, allow it in sudoers with NOPASSWD, or log in"
-            " without --sudo as a member of haclient and libvirt",
+            fix=_advise(answer.stderr),
         )
     return (
         CommandResult(_MISSING, answer.stdout, answer.stderr)
         if query_status == _MISSING
         else answer
     )
+
+
+def _advise(refusal: bytes) -> str:
+    if _WANTS_TERMINAL.search(refusal):
+        remedy = "exempt this user from requiretty in sudoers (`Defaults:USER !requiretty`)"
+    elif _NOT_ALLOWED.search(refusal):
+        remedy = "allow this user `sh` and that command in sudoers"
+    else:
+        remedy = "type its password on a terminal, allow it in sudoers with NOPASSWD"
+    return f"{remedy}, or log in without --sudo as a member of haclient and libvirt"

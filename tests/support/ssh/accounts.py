@@ -75,7 +75,12 @@ class Accounts:
             f"User ferry\nIdentityFile {self.key}\nUserKnownHostsFile {self.known_hosts}\n"
         )
 
-    def serve(self, methods: str = "publickey", pam: str = PAM_PASSWORD) -> None:
+    def serve(
+        self,
+        methods: str = "publickey",
+        pam: str = PAM_PASSWORD,
+        sudoers: str = "ferry ALL=(root) ALL",
+    ) -> None:
         home, path = self.home, f"{self.home}/bin:/usr/bin:/bin"
         write(
             home / "sshd_config",
@@ -87,7 +92,7 @@ class Accounts:
         write(home / "etc/pam.d/sudo", PAM_PASSWORD + _PAM_REST)
         write(home / "etc/oath", f"HOTP ferry - {b'12345678901234567890'.hex()}\n", 0o600)
         defaults = f'timestamp_timeout=0, !fqdn, secure_path="{path}", logfile={home}/sudo.log'
-        write(home / "etc/sudoers", f"Defaults {defaults}\nferry ALL=(root) ALL\n", 0o440)
+        write(home / "etc/sudoers", f"Defaults {defaults}\n{sudoers}\n", 0o440)
         start = ("unshare", "--mount", "sh", "-c", _START, "sh", home)
         self.server = subprocess.Popen(start, stdin=subprocess.PIPE)
         with self.server.stdin as stdin:

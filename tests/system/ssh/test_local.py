@@ -144,7 +144,8 @@ async def test_a_command_that_sudo_does_not_find_answers_127(sudoer: Host, site:
 async def test_a_failing_command_is_not_taken_for_sudos_refusal(sudoer: Host, site: Site) -> None:
     warns = "echo 'sudo: unable to resolve host x' >&2"
     site.program("sudo", f'{warns}; [ "$2" = -l ] && exit; shift 2; exec "$@"')
-    assert (await sudoer.run(["false"])).exit_status == 1
+    answer = await sudoer.run(["sh", "-c", "echo broken >&2; exit 1"])
+    assert (answer.exit_status, answer.stderr) == (1, b"broken\n")
 
 
 async def test_children_of_a_sudo_shell_end_with_it(
