@@ -15,6 +15,7 @@ from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
+from backends.operations.adoption.agent import require_agent
 from backends.operations.adoption.places import (
     find_home,
     list_definitions,
@@ -91,6 +92,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         return await plan_fitting(backend, drafted, vm, wishes.like)
 
     fitting = await examine()
+    without_agent = await require_agent(backend, fitting.context, intent, hosts)
     require_no_resumption(fitting.report, intent)
     if unfit := dict(list_unfit(fitting, name, home)):
         limits |= unfit
@@ -139,7 +141,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
             *describe_remedy(fitting, risks, intent, found[home]),
         ),
         losses=tuple(list_losses(name, risks)),
-        warnings=(*fitting.warnings, *utilization.warnings, _BY_HAND),
+        warnings=(*without_agent, *fitting.warnings, *utilization.warnings, _BY_HAND),
         not_checked=(
             *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
             *fitting.not_checked,

@@ -240,7 +240,8 @@ async def _run(proposal: Proposal[Release], run: Run) -> None:
             await part.change(lambda _: edits, Stage.RELEASING, check=require_as_planned)
         except (Refused, CommandFailed, NotPermitted) as error:
             part.entry.close("not released", End.REJECTED)
-            raise WorkflowFailed(f"{intent.name} was not released: {error.text}") from error
+            what = f"{intent.name} was not released: {error.text}"
+            raise WorkflowFailed(what, fix=error.fix) from error
         await _finish(part, intent)
 
 

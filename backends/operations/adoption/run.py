@@ -21,6 +21,7 @@ from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryE
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import all_of
+from backends.operations.adoption.agent import explain_disagreement
 from backends.operations.adoption.release import propose_release
 from backends.operations.adoption.removal import finish_removal, list_detachments, read_removal
 from backends.operations.adoption.survey import Presence, locate_guest, survey
@@ -71,7 +72,7 @@ async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
             await part.change(lambda _: plan.edits, Stage.CHANGING, check=require_as_planned)
         except (Refused, CommandFailed, NotPermitted) as error:
             part.entry.close("not adopted", End.REJECTED)
-            fix = f"try again; {plan.path} stays where it was written"
+            fix = f"{error.fix or 'try again'}; {plan.path} stays where it was written"
             raise WorkflowFailed(
                 f"{intent.domain} was not adopted: {error.text}", fix=fix
             ) from error
@@ -121,7 +122,8 @@ async def _finish(run: Run, intent: AdoptionIntent) -> None:
             if not _is_held(run, intent):
                 raise
             await _take_back(run, intent, error.text)
-            raise WorkflowFailed(f"{intent.domain} was not adopted: {error.text}") from error
+            what = f"{intent.domain} was not adopted: {error.text}"
+            raise WorkflowFailed(what, fix=error.fix) from error
     if (vm := run.cluster.vm(name)) is None:
         await _close_unadopted(run, intent)
         run.say(Stage.DONE, f"{intent.domain} was not adopted, and has no resource", partial=True)
@@ -136,7 +138,7 @@ async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
     async def require_found() -> None:
         nodes, vm = await _require_in_place(run, intent), require_vm(run.cluster, name)
         if vm.failed or vm.nodes != nodes:
-            raise Refused("Pacemaker's probes have failed, or do not agree with libvirt")
+            raise await explain_disagreement(run.backend, vm, nodes)
         for action in await predict_side_effects(run.backend, [end]):
             if action.resource == name:
                 raise Refused(f"Pacemaker would {action}")
@@ -145,17 +147,25 @@ async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
         raise Refused("an earlier run had begun to revert it")
     run.say(Stage.PROBING, f"waiting until Pacemaker has probed for {name}")
     if not await run.until(partial(_is_probed, name), within_s=PROBED_WITHIN_S, idle=True):
-        raise Refused("Pacemaker has not probed for it on every node")
+        fix = "see what Pacemaker waits for with `vmferry status`, then try again"
+        if late := _list_unprobed(name, run.cluster):
+            raise Refused(f"Pacemaker has not probed for it on {all_of(late)}", fix=fix)
+        raise Refused("Pacemaker is still busy after its probes", fix=fix)
     for command in _list_autostart(intent, on=False):
         await run.on_node(command, Stage.CHANGING)
     await run.change(end, Stage.RELEASING, check=require_found)
 
 
 def _is_probed(name: str, cluster: Cluster) -> bool:
+    return not _list_unprobed(name, cluster)
+
+
+def _list_unprobed(name: str, cluster: Cluster) -> list[str]:
     vm = require_vm(cluster, name)
     probed = {*vm.settings.unprobed_nodes, *(operation.node for operation in vm.history)}
-    is_pending = any(operation.pending for operation in vm.history)
-    return not is_pending and all(node.name in probed for node in cluster.nodes if node.can_host)
+    pending = {operation.node for operation in vm.history if operation.pending}
+    hosts = {node.name for node in cluster.nodes if node.can_host}
+    return sorted(pending | (hosts - probed))
 
 
 async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:

@@ -252,7 +252,10 @@ class _Start:
                 fix = "make room, or accept that a node is overfilled"
             raise WorkflowFailed("; ".join(failures), fix=fix)
         if disabled:
-            raise WorkflowFailed(f"Pacemaker could not be enabled at boot on {all_of(disabled)}")
+            raise WorkflowFailed(
+                f"Pacemaker could not be enabled at boot on {all_of(disabled)}",
+                fix="check `systemctl status corosync pacemaker` there",
+            )
         away = [vm.id for vm in run.cluster.vms if homes.get(vm.id, vm.node) != vm.node]
         moved = f" ({some_of(away)} on a different node)" if away else ""
         up = edits.count_vms([vm.id for vm in run.cluster.vms if vm.state in _UP])

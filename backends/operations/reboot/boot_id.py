@@ -9,6 +9,7 @@ from collections.abc import Collection
 from backends.aio.limits import stretch
 from backends.backend import Backend
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.failures import cite
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import span_text
 from backends.operations.core.guests import PROCESSES
@@ -47,8 +48,10 @@ async def require_empty(backend: Backend, node: str) -> None:
         facts = await backend.collect(node, [PROCESSES])
         output = facts.outputs.get(PROCESSES.name, ProbeResult())
         if not output.ok or not output.lines:
+            why = cite(facts.error or output.said) or "no answer in time"
             raise Refused(
                 f"not known whether a guest runs on {node}: its processes could not be listed"
+                f" ({why})"
             )
         here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
     if here:

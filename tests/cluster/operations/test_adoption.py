@@ -229,3 +229,25 @@ def test_a_colleague_finishes_the_release_of_a_vm_with_dependents(
         colleague.insist("release", "wiki", "--yes").expect(DONE)
     assert [each.get("id") for each in site.cib().iter("resource_ref")] == ["web1", "web2"]
     assert not [line for line in configuration(site) if "wiki" in line]
+
+
+@pytest.mark.variant
+def test_a_missing_or_failing_agent_is_named_with_its_node(site: Lab, operator: Operator) -> None:
+    """The agent is a site's own, so that the monitors of the other VMs go on."""
+    agent = "/usr/lib/ocf/resource.d/site/VirtualDomain"
+    stock = agent.replace("site", "heartbeat")
+    adopt = ("adopt", "wiki", "--agent", "ocf:site:VirtualDomain", "--yes")
+    define(site)
+    with one_boot(site):
+        try:
+            for node in ("alpha", "bravo"):
+                site.run(node, "install", "-D", stock, agent)
+            assert "is not installed on charlie" in operator.run(*adopt).expect(REFUSED).said
+            site.run("charlie", "install", "-D", stock, agent)
+            failure = '1a [ "$1" != monitor ] || { echo ocf-exit-reason:no xmllint >&2; exit 5; }'
+            site.run("charlie", "sed", "-i", failure, agent)
+            said = " ".join(operator.run(*adopt).expect(FAILED).said.split())
+            assert "probe failed on charlie (no xmllint)" in said
+        finally:
+            for node in site.nodes:
+                site.run(node, "rm", "-f", agent)

@@ -11,6 +11,7 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
+from backends.operations.adoption.agent import AGENT
 from backends.operations.adoption.proposal import propose_adoption
 from backends.operations.adoption.release import propose_release
 from backends.operations.adoption.resource import Wishes
@@ -77,6 +78,16 @@ async def test_definition_is_not_written_below_an_unused_mount_point(backend, co
     assert [each.node for each in (await propose(context)).plan.files] == ["charlie"]
 
 
+async def test_a_missing_agent_refuses_only_where_the_guest_runs(backend, context):
+    backend.answers["bravo", AGENT] = ProbeResult(0, "missing\n")
+    assert any("not installed on bravo" in each for each in (await propose(context)).warnings)
+    backend.answers["charlie", AGENT] = ProbeResult(0, "missing\n")
+    for node in ("bravo", "charlie"):
+        backend.answers[node, "os-release"] = ProbeResult(0, "ID=ubuntu\n")
+    with pytest.raises(Refused, match=r"bravo and charlie.*apt-get install resource-agents-extra"):
+        await propose(context)
+
+
 async def test_node_without_libvirt_never_gets_the_guest(backend, context):
     backend.answers["bravo", DOMAINS.name] = ProbeResult(127)
     assert "bravo" in dict((await propose(context)).plan.limits)
@@ -87,7 +98,11 @@ async def test_node_without_libvirt_never_gets_the_guest(backend, context):
     [
         ({"failed": True}, "do not agree"),
         ({"nodes": ()}, "do not agree"),
-        ({"history": (PROBE,)}, "has not probed"),
+        ({"history": (PROBE,)}, "has not probed for it on alpha and bravo"),
+        (
+            {"nodes": (), "history": (*PROBES[:2], replace(PROBE, rc=5, exit_reason="no virsh"))},
+            r"probe failed on charlie \(no virsh\) — install",
+        ),
         ({"history": (*PROBES, replace(PROBE, status=-1))}, "has not probed"),
     ],
 )
