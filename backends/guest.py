@@ -16,10 +16,12 @@ from msgspec import Struct
 from backends.backend import Backend
 from backends.model.cluster import VM
 from backends.model.errors import CommandFailed, Refused, Unknown, Unreachable
+from backends.model.failures import cite
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.guest import Traffic
 from backends.model.names import find_vm
 from backends.model.text import any_of, some_of
+from backends.model.virsh_errors import find_virsh_error
 from backends.pacemaker.secrets import redact_xml
 
 _VIRSH = ("virsh", "-q", "-c", "qemu:///system")
@@ -145,5 +147,6 @@ async def _ask(backend: Backend, vm: VM, name: str, *words: str) -> tuple[str, f
     if not result.answered:
         raise Unreachable(facts.error or "libvirt gave no answer in time", where=vm.node)
     if not result.ok:
-        raise CommandFailed(f"virsh {words[0]} failed: {result.stderr.strip()}", where=vm.node)
+        said = cite(find_virsh_error(result.stderr))
+        raise CommandFailed(f"virsh {words[0]} failed: {said}", where=vm.node)
     return result.stdout, facts.answered_at

@@ -41,7 +41,12 @@ _REMEDIES = (
         (Topic.LOCKING,),
     ),
     Remedy(
-        r"host key verification|permission denied \(|authentication failed|certificate",
+        r"permission denied \(",
+        "check that sshd on {node} admits the other nodes (PermitRootLogin), and has their keys",
+        (Topic.TRANSPORT,),
+    ),
+    Remedy(
+        "host key verification|authentication failed|certificate",
         "repair the keys or certificates with which the other nodes log in to {node}",
         (Topic.TRANSPORT,),
     ),

@@ -15,6 +15,7 @@ from backends.logs.sources import OUTPUT
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import Gap, Level, LogLine, Source
 from backends.model.text import all_of
+from backends.model.virsh_errors import drop_banner, quotes_ssh
 
 CANDIDATES = (
     "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process|" + RESULTS
@@ -70,7 +71,7 @@ def diagnose(
         missing = next((f"{g.node}: {g.reason}" for g in gaps if g.node in operation.nodes), None)
         absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
         return OperationError(operation, missing=missing or absent)
-    node, message = min(messages, key=lambda each: _CONSEQUENCE.search(each[1]) is not None)
+    node, message = min(messages, key=lambda each: _is_consequence(each[1]))
     if len(message) > _LONGEST:
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
     return OperationError(operation, message, node)
@@ -112,12 +113,12 @@ def _output(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tu
     if not outputs:
         return
     nearest = min((line for line, _ in outputs), key=lambda line: abs(line.at - operation.ended))
-    parts = [
-        _plain(part)
+    whole = "\n".join(
+        re.sub(r"(\\r)?\\n", "\n", text)
         for line, text in outputs
         if line.program == nearest.program and abs(line.at - nearest.at) <= _SAME_OUTPUT_S
-        for part in re.split(r"\\n|\n", text)
-    ]
+    )
+    parts = [_plain(part) for part in drop_banner(whole).split("\n")]
     if useful := [part for part in dict.fromkeys(parts) if _is_useful(part, operation)]:
         yield nearest.node, "; ".join(useful)
 
@@ -147,8 +148,13 @@ def _errors(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tu
             yield line.node, f"{text} (logged by {line.program} on {line.node} at that time)"
 
 
+def _is_consequence(message: str) -> bool:
+    # libvirt adds "Connection reset" to any error of ssh.
+    return _CONSEQUENCE.search(message) is not None and not quotes_ssh(message)
+
+
 def _plain(text: str) -> str:
-    return " ".join(_DECORATION.sub("", text.strip()).split())
+    return " ".join(_DECORATION.sub("", drop_banner(text.strip())).split())
 
 
 def _is_useful(text: str, operation: FailedOperation) -> bool:

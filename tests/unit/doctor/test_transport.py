@@ -277,3 +277,68 @@ def test_each_uri_is_asked_once_however_many_vms_take_it() -> None:
     vms = [(replace(vm(), id=f"vm{n}"), resource(f"vm{n}")) for n in range(30)]
     names = [probe.name for probe in probes(make(vms=vms), "alpha")]
     assert sorted(names) == ["migration port bravo", "transport qemu+tcp://bravo/system"]
+
+
+BANNER = "Example Inc: access is refused without a certificate.\n\nNur befugte Benutzer.\n"
+DENIED = "root@bravo: Permission denied (publickey)."
+
+
+def judge_ssh(said, settings="", user="root", **on_alpha):
+    own = resource(parameters={"migration_transport": "ssh", "migration_user": user})
+    error = f"{FAILED}error: Cannot recv data: {said}{said and ': '}Connection reset by peer\n"
+    on_alpha[f"transport qemu+ssh://{user}@bravo/system"] = ProbeResult(1, "", error)
+    on_bravo = {f"sshd settings {user}@alpha": f"{settings}\nclient 10.0.0.1\ngroups {user}\n"}
+    context = make({"*": GOOD, "alpha": on_alpha, "bravo": on_bravo}, vms=[(vm(), own)])
+    (finding,) = [each for each in judge(context) if each.state is State.WRONG]
+    return finding.seen, "\n".join(lines(finding))
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "PermitRootLogin no",
+        "PermitRootLogin forced-commands-only",
+        "PubkeyAuthentication no",
+        "AuthenticationMethods publickey,password",
+        "AllowUsers ops",
+        "AllowGroups wheel",
+        "DenyUsers r*",
+        "DenyGroups root",
+    ],
+)
+def test_the_setting_of_sshd_is_named_instead_of_its_banner(setting):
+    seen, advice = judge_ssh(BANNER + DENIED, setting.lower())
+    assert setting in seen and DENIED in seen and "Example" not in seen
+    assert "migration_user" in advice and "ssh-copy-id" not in advice
+
+
+@pytest.mark.parametrize(
+    ("user", "setting"),
+    [
+        ("mig", "permitrootlogin no"),
+        ("root", "permitrootlogin without-password\nauthenticationmethods any"),
+        ("root", "allowusers ops\nallowusers root@10.0.0.0/24"),
+        ("root", "denyusers root@10.9.9.9"),
+    ],
+)
+def test_a_setting_that_admits_the_user_is_not_blamed(user, setting):
+    seen, advice = judge_ssh(DENIED, setting, user)
+    assert "sshd on" not in seen and "ssh-copy-id" in advice
+
+
+@pytest.mark.parametrize(
+    ("said", "fix"),
+    [
+        (BANNER + "Connection closed by 10.0.0.2 port 22", "virsh -c"),
+        ("ssh: connect to host bravo port 22: No route to host", "--add-port=22/tcp"),
+        ("ssh: connect to host bravo port 22: Connection refused", "let sshd listen"),
+        (BANNER + "virt-ssh-helper: cannot connect: Permission denied", "usermod -aG libvirt mig"),
+    ],
+)
+def test_the_advice_follows_the_last_line_of_ssh(said, fix):
+    assert fix in judge_ssh(said, user="mig")[1]
+
+
+def test_ssh_itself_is_quoted_where_libvirt_has_dropped_its_message():
+    login = {"ssh login qemu+ssh://root@bravo/system": ProbeResult(255, "", DENIED)}
+    assert DENIED in judge_ssh("", **login)[0]

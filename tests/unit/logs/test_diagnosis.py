@@ -89,3 +89,16 @@ def test_the_error_of_a_qemu_that_gives_up_after_the_operation_is_found():
 def test_later_errors_of_another_qemu_or_of_a_running_one_are_not_taken():
     assert diagnose(MIGRATION, qemu_log(NO_CEPH, 101, 200), []).message is None
     assert diagnose(MIGRATION, qemu_log("qemu: error while loading", 101), []).message is None
+
+
+@pytest.mark.parametrize("in_one_line", [True, False])
+def test_the_banner_of_sshd_is_neither_quoted_nor_matched(in_one_line):
+    denied = "root@bravo: Permission denied (publickey).: Connection reset by peer"
+    parts = ["error: Cannot recv data: Keep out.", "Secret not found here.", denied]
+    texts = [r"\n".join(parts)] if in_one_line else parts
+    output = [line(f"web1_migrate_to_0[401] error output [ {text} ]") for text in texts]
+    other = line("End of file while reading data", "bravo", Source.LIBVIRT, ())
+    unrelated = line("No space left", "bravo", Source.LIBVIRT, ())
+    error = diagnose(MIGRATION, [*output, other, unrelated], [])
+    assert error.message == f"Cannot recv data: {denied}"
+    assert "PermitRootLogin" in fix_for(error)

@@ -6,6 +6,7 @@ OpenSSH 9.
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator
 from itertools import chain
@@ -14,7 +15,7 @@ from msgspec import Struct
 
 from backends.analysis.hosts import why_no_libvirt
 from backends.doctor.check import Check, Recheck
-from backends.doctor.checks.network import ssh_keys
+from backends.doctor.checks.network import ssh_keys, sshd
 from backends.doctor.checks.network.listener import (
     SETTINGS,
     daemon_of,
@@ -37,7 +38,9 @@ from backends.doctor.uris import (
     routes,
     target_decides,
     transport_of,
+    user_of,
 )
+from backends.model.distribution import Package, install_fixes
 from backends.model.failures import cite
 from backends.model.findings import (
     Code,
@@ -53,12 +56,20 @@ from backends.model.findings import (
 )
 from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 from backends.model.replace import replace
+from backends.model.virsh_errors import find_ssh_error, find_virsh_error
 from backends.pacemaker.xml import number
 
 FIRST_PORT, LAST_PORT = 49152, 49215
 """QEMU waits for the RAM on the lowest free port of this range, unless qemu.conf sets another
 (`migration_port_*`). Only the last port is tried: on the first a migration might be waiting, and
 would mistake the probe for its source."""
+_SSH_FAILED = 255
+_DENIED = "Permission denied ("
+"""The parenthesis has the methods of ssh. Without it, a socket or a file is meant."""
+_WITHOUT_CAUSE = (
+    "Cannot recv data: Connection reset by peer",
+    "End of file while reading data: Input/output error",
+)
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -81,11 +92,37 @@ def connection_probe(uri: str) -> Probe:
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Try the ports of nodes whose qemu.conf sets another range or another host."""
+    yield from _login_probes(context, node)
     if not context.cluster.migrations:
         for host, memory in _memory_hosts(context, node).items():
             _, last = _range(context, memory)
             if last != LAST_PORT or host in migration_hosts(context).values():
                 yield _try_port(host, last)
+
+
+def _login_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Ask why logins over SSH from this node, or to it, have failed."""
+    for source, target, uri in _failed_logins(context):
+        if node == target:
+            yield sshd.settings_probe(source, target, uri)
+        elif node == source and _lacks_cause(context.output(source, _name(uri))):
+            yield sshd.login_probe(uri)
+
+
+@cached_per_context
+def _failed_logins(context: CheckContext) -> list[tuple[str, str, str]]:
+    """Return source, target and URI of each connection that sshd may have refused."""
+    failed = []
+    for source in context.nodes if SSH in used_transports(context) else ():
+        for uri, (target, _) in _uris(context, source).items():
+            output = context.output(source, _name(uri))
+            if transport_of(uri) == SSH and (_DENIED in output.stderr or _lacks_cause(output)):
+                failed.append((source, target, uri))
+    return failed
+
+
+def _lacks_cause(output: ProbeResult) -> bool:
+    return find_virsh_error(output.stderr) in _WITHOUT_CAUSE
 
 
 def _try_port(host: str, port: int) -> Probe:
@@ -213,14 +250,15 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
             unknown = unanswered(Topic.TRANSPORT, transport, source, uri, output, MIGRATION_UNKNOWN)
             yield replace(unknown, concerns=vms, paths=(MigrationPath(source, target),))
         else:
+            cause, fixes = _diagnose(context, source, target, uri)
             yield Finding(
                 Topic.TRANSPORT,
                 transport,
                 State.WRONG,
-                f"{uri} cannot be reached: {cite(_error(output))}",
+                f"{uri} cannot be reached: {cause}",
                 f"a live migration that way over {transport} fails at once",
                 source,
-                fixes=_fixes(context, source, target, uri, output),
+                fixes=fixes,
                 concerns=vms,
                 impact=MIGRATION_FAILS,
                 code=Code.UNREACHABLE,
@@ -232,30 +270,45 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
         yield Finding(Topic.TRANSPORT, transport, State.OK, seen, node=source, concerns=vms)
 
 
-def _error(output: ProbeResult) -> str:
-    """virsh's error message, without log lines of its library and without the line that only says
-    that it failed."""
-    lines = [line.strip() for line in output.stderr.splitlines()]
-    errors = [line.removeprefix("error: ") for line in lines if line.startswith("error: ")]
-    specific = [line for line in errors if "failed to connect to the hypervisor" not in line]
-    return " ".join(specific) or output.said or f"virsh exited with {output.exit_status}"
+def _diagnose(
+    context: CheckContext, source: str, target: str, uri: str
+) -> tuple[str, tuple[Fix, ...]]:
+    """Return why a connection has failed, and the advice."""
+    output = context.output(source, _name(uri))
+    said = find_virsh_error(output.stderr) or f"virsh exited with {output.exit_status}"
+    if transport_of(uri) != SSH:
+        return cite(said), _fixes(context, target, uri, said)
+    login = context.output(source, sshd.login_probe(uri).name)
+    if login.exit_status == _SSH_FAILED:
+        said = find_ssh_error(login.stderr) or said
+    if _DENIED not in said:
+        return cite(said), _ssh_fixes(context, source, target, uri, said)
+    answer = context.output(target, sshd.settings_probe(source, target, uri).name)
+    settings, user = sshd.parse_settings(answer), user_of(uri)
+    if obstacle := sshd.find_obstacle(settings, user):
+        cause = f"sshd on {target} has `{obstacle.setting}` ({cite(said)})"
+        return cause, sshd.advise(obstacle, settings, user, target)
+    return cite(said), tuple(ssh_keys.authorize(context, source, target, uri, settings))
 
 
-def _fixes(
-    context: CheckContext, source: str, target: str, uri: str, output: ProbeResult
+def _ssh_fixes(
+    context: CheckContext, source: str, target: str, uri: str, said: str
 ) -> tuple[Fix, ...]:
-    said = output.stderr
-    if transport_of(uri) == SSH:
-        if "Host key verification failed" in said:
-            return tuple(ssh_keys.trust_host(context, source, target, uri))
-        if "Permission denied" in said:
-            return tuple(ssh_keys.authorize(context, source, target, uri))
-        if "nc: " in said or "netcat" in said:
-            return (
-                Fix(("apt-get install netcat-openbsd",), family=Family.DEBIAN, node=target),
-                Fix(("dnf install nmap-ncat",), family=Family.RHEL, node=target),
-                Fix(("zypper install netcat-openbsd",), family=Family.SUSE, node=target),
-            )
+    if "Host key verification failed" in said:
+        return tuple(ssh_keys.trust_host(context, source, target, uri))
+    if re.search(r"\b(nc|netcat)\b.*(not found|invalid option)", said):
+        return install_fixes(Package.NETCAT, context.distribution(target), target)
+    if port := re.search(r"connect to host \S+ port (\d+)", said):
+        if "refused" in said:
+            return (Fix((f"# let sshd listen on port {port[1]} of {host_of(uri)}",), node=target),)
+        return _firewall(target, f"{port[1]}/tcp")
+    # The login has worked, but libvirt does not admit that user.
+    if user_of(uri) != "root" and re.search("Permission denied|polkit", said):
+        return (Fix((shlex.join(("usermod", "-aG", "libvirt", user_of(uri))),), node=target),)
+    return _fixes(context, target, uri, said)
+
+
+def _fixes(context: CheckContext, target: str, uri: str, said: str) -> tuple[Fix, ...]:
     if "refused" in said:
         return (Fix((f"# let libvirt listen on {target}: see the libvirt findings there",)),)
     if "No route to host" in said or "timed out" in said:
@@ -393,6 +446,8 @@ CHECK = Check(
     judge,
     probes,
     further_probes,
-    before_move=Recheck(tuple(TRANSPORTS), _judge_all_connections, connection_probes),
+    before_move=Recheck(
+        tuple(TRANSPORTS), _judge_all_connections, connection_probes, _login_probes
+    ),
     unanswered=MIGRATION_UNKNOWN,
 )
