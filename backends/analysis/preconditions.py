@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Node
+from backends.model.cluster_shell import in_shell
 from backends.model.plan import Command
 from backends.model.text import all_of
 
@@ -105,7 +106,7 @@ def _probes(cluster: Cluster, vm: VM) -> Iterator[Unmet]:
     )
     if cluster.startup_probes is not True:
         said = "false" if cluster.startup_probes is False else "not known, since a rule sets it"
-        enable = commands.set_option("enable-startup-probes", "true")
+        enable = in_shell(str(commands.set_option("enable-startup-probes", "true")), cluster.shell)
         is_migrating = cluster.migration(vm.id) is not None
         first = "wait until the migration has ended, then" if is_migrating else "first"
         yield Unmet(
@@ -156,7 +157,9 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
         return None if node.standby_until_reboot else _standby_unchangeable(node)
     failed = dict.fromkeys(f.resource for f in cluster.failures if f.node == node.name)
     names = [name for name in failed if cluster.vm(name) is None] or ["RESOURCE"]
-    cleanup = " and ".join(str(commands.cleanup(name, node.name)) for name in names)
+    cleanup = " and ".join(
+        in_shell(str(commands.cleanup(name, node.name)), cluster.shell) for name in names
+    )
     return Unmet(
         f"{node.name} is in standby because an operation with on-fail=standby failed there "
         f"({', '.join(failed) or 'crm_mon names it'})",

@@ -34,6 +34,7 @@ from backends.doctor.relay import relay_questions
 from backends.doctor.relevance import relevant, weigh
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
+from backends.doctor.wording import word_fixes
 from backends.domain.model import Disk, Domain
 from backends.model.cluster import VM, NodeKind
 from backends.model.errors import BadAnswer, VmferryError
@@ -270,7 +271,7 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     answered_at = max(answered, default=None)
     devices, replicas = guest_devices(context), replica_sets(context)
     return Report(
-        tuple(findings),
+        tuple(word_fixes(context, each) for each in findings),
         families,
         answered_at,
         devices,

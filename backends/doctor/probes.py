@@ -14,6 +14,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
+from backends.model.cluster_shell import FIND_SHELLS
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
@@ -23,6 +24,7 @@ from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import parse
 
 OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release", is_quick=True)
+SHELLS = Probe("cluster shells", FIND_SHELLS, is_quick=True)
 CAPABILITIES = Probe.of("capabilities", "virsh", "-c", "qemu:///system", "capabilities")
 VERSION = Probe.of("storage qemu", "virsh", "-c", "qemu:///system", "version")
 DOMAINS = "domains"
@@ -45,7 +47,7 @@ T = TypeVar("T")
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    yield from (OS_RELEASE, CAPABILITIES, PROCESSES, USER)
+    yield from (OS_RELEASE, SHELLS, CAPABILITIES, PROCESSES, USER)
     yield from domain_probes(context, node)
 
 

@@ -14,7 +14,7 @@ from backends.backend import Backend
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import CpuMeter, judge, probe_nodes, remember
-from backends.doctor.probes import USER, domain_probes
+from backends.doctor.probes import SHELLS, USER, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
 from backends.model.findings import Code, Finding, Probe, Report, Topic
@@ -74,7 +74,7 @@ async def check_migrations(
 
 
 def _common_probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    yield USER
+    yield from (USER, SHELLS)
     yield from domain_probes(context, node)
 
 

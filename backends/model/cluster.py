@@ -15,6 +15,7 @@ from functools import cached_property
 import msgspec
 from msgspec import Struct
 
+from backends.model.cluster_shell import ClusterShell
 from backends.model.daemons import Daemons
 from backends.model.record import Record
 from backends.model.resources import FailCount, Resource
@@ -458,6 +459,8 @@ class Cluster:
     history is deleted. `None` if that is not known."""
     queried_node: str | None = None
     """The node on which Pacemaker is queried; `None` if there is none, as in a past state."""
+    shell: ClusterShell | None = None
+    """The cluster shell of that node, in which advice is worded."""
     nodes: tuple[Node, ...] = ()
     vms: tuple[VM, ...] = ()
     resources: tuple[Resource, ...] = ()

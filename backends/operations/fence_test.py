@@ -20,6 +20,7 @@ from backends.journal.store import Journal, JournalEntry, Note
 from backends.model import commands
 from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, Fencing
+from backends.model.cluster_shell import in_shell
 from backends.model.errors import (
     CommandFailed,
     Refused,
@@ -238,10 +239,11 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
             raise
         if status != "success":
             entry.close("no result")
+            history = in_shell(f"stonith_admin --history {node}", backend.cluster.shell)
             raise WorkflowFailed(
                 "the fencer gave no result: nothing is proven, and it may still cut the power",
                 where=node,
-                fix=f"keep it in standby until `stonith_admin --history {node}` shows the end",
+                fix=f"keep it in standby until `{history}` shows the end",
             ) from error
         what = with_reason(
             "the fence device reports success, but does not cut the power", error.what

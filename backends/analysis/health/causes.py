@@ -10,6 +10,7 @@ from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
 from backends.analysis.states import SILENT, node_state_text
 from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind, VMState
+from backends.model.cluster_shell import in_shell
 from backends.model.failures import OperationError, cite
 from backends.model.text import all_of, with_reason
 
@@ -125,7 +126,8 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
 def _held(cluster: Cluster, vm: VM) -> Cause | None:
     """Return a setting because of which Pacemaker does not try to start it."""
     if cluster.stops_all:
-        end = Step("unset it", "crm_attribute --name stop-all-resources --delete")
+        unset = "crm_attribute --name stop-all-resources --delete"
+        end = Step("unset it", in_shell(unset, cluster.shell))
         return Cause("stop-all-resources", "stop-all-resources is set", (end,))
     if cluster.maintenance:
         return Cause("maintenance", "the cluster is in maintenance mode")

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
+from backends.model.cluster_shell import in_shell
 from backends.model.commands import MARK_TIME, unmark_for_reboot
 from backends.model.errors import Refused
 from backends.model.record import Life, Record, describe_settings
@@ -98,6 +99,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
         )
     for node in cluster.nodes:
         if (mark := node.rolling_reboot) and _is_overdue(mark, cluster.taken_at):
+            unmark = in_shell(str(unmark_for_reboot(node.name)), cluster.shell)
             yield Problem(
                 Grade.WARNING,
                 ProblemKind.ABANDONED,
@@ -107,7 +109,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
                 meaning="nobody else can begin one",
                 steps=(
                     Step("go on, as its operator", "vmferry rolling-reboot --continue"),
-                    Step("or remove its mark", str(unmark_for_reboot(node.name))),
+                    Step("or remove its mark", unmark),
                 ),
             )
 

@@ -29,6 +29,7 @@ from backends.model.cluster import (
     NodeState,
     VMState,
 )
+from backends.model.cluster_shell import in_shell
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
 from backends.model.text import all_of
 
@@ -68,11 +69,11 @@ def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[s
     elif (down := why_no_libvirt(cluster, name)) is not None:
         for vm in known:
             if is_banned(vm, name):  # To start libvirt there would not help.
-                yield from _objections_there(vm, name)
+                yield from _objections_there(cluster, vm, name)
                 yield _why_not_there(cluster, vm.id, name, None)
         yield f"{down}: no VM can be started there"
     for vm in known:
-        yield from _objections_there(vm, name)
+        yield from _objections_there(cluster, vm, name)
     if (reason := why_unsupported(cluster)) is not None:
         yield reason  # last, because reasons that hold for any release are more helpful
 
@@ -108,12 +109,12 @@ def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
         )
 
 
-def _objections_there(vm: VM, node: str) -> Iterator[str]:
+def _objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
     if vm.node == node:
         yield f"{vm.id} is already on {node}"
     elif (ban := deliberate_bans(vm).get(node)) is not None:
         purpose = f"apparently on purpose ({why_on_purpose(vm, ban)})"
-        lift = commands.clear_move(vm.id, node)
+        lift = in_shell(str(commands.clear_move(vm.id, node)), cluster.shell)
         yield f"{ban.id} keeps {vm.id} off {node}, {purpose}: remove it first with {lift}"
 
 

@@ -19,6 +19,7 @@ from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.ssh import Host
 from backends.model.cluster import NodeState
+from backends.model.cluster_shell import FIND_SHELLS
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
@@ -29,7 +30,9 @@ if TYPE_CHECKING:
 ATTEMPTS = 3
 """How often a state is read while the cluster changes; the next change causes a read anyway."""
 
-SCRIPT = r"""
+SCRIPT = (
+    f"\nshells() {{ {FIND_SHELLS}; }}"
+    r"""
 ask() {
   name=$1; shift
   printf '#vmferry %s\n' "$name" >&2
@@ -38,6 +41,7 @@ ask() {
   printf '\n#vmferry %s %s\n' "$name" "$status"
 }
 all() {
+  ask shells shells
   ask version cibadmin --query --no-children
   ask crm_mon crm_mon -1 --inactive --exclude=operations --output-as=xml
   [ "$status" != 64 ] || ask crm_mon crm_mon -1 --inactive --as-xml
@@ -45,6 +49,7 @@ all() {
 }
 if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi
 """
+)
 """For a POSIX shell. Operations are read from the CIB; they would be half of crm_mon's answer.
 crm_mon before 2.0.4 lacks one of these options (64 is its usage error), and leaves out stopped
 resources without `--inactive`. It is one command, so that the answer needs one round trip. Most

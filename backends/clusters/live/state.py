@@ -8,6 +8,8 @@ from msgspec import Struct
 
 from backends.backend import CommandResult
 from backends.model.cluster import Cluster
+from backends.model.cluster_shell import parse_shell
+from backends.model.distribution import Package, advise_install
 from backends.model.errors import BadAnswer, ClusterStopped, NotACluster, NotPermitted
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
@@ -59,7 +61,8 @@ def parse_state(
     version = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
     proven = version == cib.version
     cib = replace(cib, version=version)
-    cluster = build_cluster(status, cib, agents)
+    shell = parse_shell(answers.get("shells", no_answer).stdout.decode(errors="replace"))
+    cluster = replace(build_cluster(status, cib, agents), shell=shell)
     if before is not None:
         cluster = _reuse_unchanged_vms(cluster, before.cluster)
     return PacemakerState(where, status, cib, query.stdout, cluster, proven)
@@ -82,10 +85,11 @@ def _require_success(answer: CommandResult, where: str, tool: str) -> None:
     message = "; ".join(re.findall(r"<error>(.*?)</error>", message)) or message  # crm_mon's XML
     match answer.exit_status:
         case status if status == _NOT_FOUND:
+            install = advise_install(Package.PACEMAKER_TOOLS, None)
             raise NotACluster(
                 f"{tool} is not installed there",
                 where=where,
-                fix="connect to a cluster node, or install pacemaker-cli-utils there",
+                fix=f"connect to a cluster node, or {install}",
             )
         case status if status in _NOT_CONNECTED:
             raise ClusterStopped(

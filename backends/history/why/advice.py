@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from backends.analysis.constraints import why_on_purpose
 from backends.model.cluster import Cluster
+from backends.model.cluster_shell import in_shell
 from backends.model.explanation import Explanation, Remainder
 from backends.model.replace import replace
 
@@ -18,6 +19,8 @@ def advisable(found: Explanation, cluster: Cluster) -> Explanation:
 
 def _advisable(found: Explanation, cluster: Cluster) -> Iterator[Remainder]:
     for each in found.remainders:
+        if each.command is not None:
+            each = replace(each, command=in_shell(each.command, cluster.shell))
         vm = cluster.vm(each.constraints_of) if each.constraints_of is not None else None
         if vm is None:
             yield each

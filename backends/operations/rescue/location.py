@@ -12,6 +12,8 @@ from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
+from backends.model.cluster_shell import ClusterShell, in_shell
+from backends.model.commands import confirm_fencing
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -104,7 +106,7 @@ async def locate_guest(
         if not doubt and (len(places) == 1 or before == places == ()):
             return
         if doubt and time.monotonic() > began + _patience_s(backend.cluster, doubt):
-            raise _in_doubt(vm, doubt)
+            raise _in_doubt(vm, doubt, backend.cluster.shell)
         if doubt:
             text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
             run.say(Stage.PROBING, text)
@@ -169,9 +171,9 @@ def _patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
     return FENCED_WITHIN_S if is_unclean else PROBED_WITHIN_S
 
 
-def _in_doubt(vm: str, nodes: Collection[str]) -> WorkflowFailed:
+def _in_doubt(vm: str, nodes: Collection[str], shell: ClusterShell | None) -> WorkflowFailed:
     names = all_of(nodes)
-    confirm = " and ".join(f"stonith_admin --confirm {node}" for node in nodes)
+    confirm = " and ".join(in_shell(str(confirm_fencing(node)), shell) for node in nodes)
     return WorkflowFailed(
         (
             f"{vm} stays in maintenance mode: it may still run on {names}, where Pacemaker "

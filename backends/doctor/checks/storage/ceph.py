@@ -28,6 +28,7 @@ from backends.doctor.checks.storage.kind import (
 )
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
+from backends.model.distribution import Package, install_fixes
 from backends.model.failures import cite
 from backends.model.findings import (
     NO_ANSWER,
@@ -164,8 +165,11 @@ def _judge_opening(context: CheckContext, pool: _Pool, node: str) -> Iterator[Fi
             yield _not_checked("libvirt does not give this login the key")
     elif failure := _FAILURE.search(answer.stderr):
         yield from _judge_failure(context, pool, node, failure[0])
+    elif answer.missing:
+        install = install_fixes(Package.QEMU_TOOLS, context.distribution(node))
+        yield replace(_not_checked("qemu-io is not installed"), fixes=install)
     else:
-        yield _not_checked("qemu-io is not installed" if answer.missing else answer.said)
+        yield _not_checked(answer.said)
 
 
 def _judge_failure(context: CheckContext, pool: _Pool, node: str, error: str) -> Iterator[Finding]:
@@ -190,8 +194,7 @@ def _judge_failure(context: CheckContext, pool: _Pool, node: str, error: str) ->
         if pool.vms[1:]:
             yield _not_checked(error, pool.vms[1:])
     elif "Unknown driver" in error:
-        install = "# install qemu-block-extra, qemu-kvm-block-rbd or qemu-block-rbd"
-        yield replace(failure, fixes=(Fix((install,)),))
+        yield replace(failure, fixes=install_fixes(Package.QEMU_RBD, context.distribution(node)))
     elif working and (secret := pool.login.secret):
         yield replace(failure, fixes=secrets.advise_value(context, secret, node, working[0]))
     else:

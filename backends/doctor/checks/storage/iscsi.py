@@ -12,11 +12,11 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.kind import Kind, Question, Service
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM
+from backends.model.distribution import ISCSI_LOGIN_UNIT, unit_fixes
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import (
     Code,
-    Family,
     Finding,
     Fix,
     MigrationPath,
@@ -228,11 +228,6 @@ def _not_automatic(
     except BadAnswer as error:
         yield Finding(Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node, impact=HARMLESS)
         return
-    services = {
-        Family.DEBIAN: "open-iscsi",
-        Family.RHEL: "iscsi",
-        Family.SUSE: "iscsi",
-    }
     for target in dict.fromkeys(each.target for each in known):
         if startup.get(target) in ("automatic", "onboot"):
             continue
@@ -247,10 +242,7 @@ def _not_automatic(
             at_boot=True,
             fixes=(
                 Fix((shlex.join(("iscsiadm", "-m", "node", "-T", target, *words)),)),
-                *(
-                    Fix((f"systemctl enable {service}.service",), family=family)
-                    for family, service in services.items()
-                ),
+                *unit_fixes("enable", ISCSI_LOGIN_UNIT),
             ),
             impact=UNPROTECTED,
         )
