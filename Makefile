@@ -36,12 +36,13 @@ help:
 	@echo '                  SUITE= one of: $(SUITES);'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid;'
 	@echo '                  PACEMAKER= a folder with compiled sources of Pacemaker, for its nodes;'
+	@echo '                  PROFILE=enterprise for nodes like those of RHEL and SLES;'
 	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=; PACEMAKER=;'
-	@echo '                  PROFILE= any of: ceph,gluster,virtlockd,ipmi,links,tls'
+	@echo '                  PROFILE=enterprise, or any of: ceph,gluster,virtlockd,ipmi,links,tls'
 	@echo 'make lab-down     take that cluster down'
 	@echo 'make machines     two emulated machines with shared storage, and the board on them (root);'
 	@echo '                  PROFILE= one of: gfs2 lvmlockd ocfs2 drbd sbd'
@@ -108,8 +109,9 @@ size.moves       := VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
 # output names it. There is none after any harm to a guest (exit code 11).
-LAB_TESTS = VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
-  -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE) \
+LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
+  VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
+  -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
 test-lab: $(STAMP) $(filter dist,$(SUITE))
 	$(LAB_TESTS); status=$$?; [ $$status = 1 ] || exit $$status; \

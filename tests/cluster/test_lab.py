@@ -87,7 +87,7 @@ def test_broken_fencing_leaves_a_lost_node_unclean(settled_lab: Lab) -> None:
 
 def test_logins_have_the_rights_they_are_there_for(settled_lab: Lab) -> None:
     lab = settled_lab
-    assert ssh(lab, "alpha", "id", "-un").stdout == "root\n"
+    assert ssh(lab, "root@alpha", "id", "-un").stdout == ("" if lab.is_enterprise else "root\n")
     assert ssh(lab, "ops@alpha", "sudo", "-n", "id", "-un").stdout == "root\n"
     assert ssh(lab, "guest@alpha", "sudo", "-n", "id", "-un").returncode
     assert ssh(lab, "ops@alpha", "/usr/sbin/crm_mon", "-1").returncode

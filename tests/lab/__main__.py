@@ -37,7 +37,7 @@ def _do(arguments: argparse.Namespace) -> None:
             Lab(base_directory(arguments.base), cache.NODE_NAMES).down()
         case "prepare":
             cache.prepare()
-            stacks.install(arguments.profile)
+            stacks.install(stacks.choose(arguments.profile))
             releases.prepare(releases.of_nodes(arguments.release, 3))
         case "keep":
             if keeper.keep(arguments.directory, arguments.owner):
@@ -72,7 +72,7 @@ def _board(base: str | None, release: str | None, profile: list[str]) -> None:
     if not set(profile) <= set(lab.stacks):
         raise LabError("a lab without that profile is up: run `make lab-down` first")
     vmferry = Path(sys.executable).with_name("vmferry")
-    options = ("--ssh-config", lab.ssh_config, "alpha")
+    options = (*lab.login_options, "alpha")
     words = [str(word) for word in (*lab.network.prefix(), vmferry, *options)]
     os.execvp(words[0], words)
 
@@ -89,7 +89,7 @@ def _parser() -> argparse.ArgumentParser:
         "--profile",
         type=lambda text: sorted(set(text.split(","))),
         default=[],
-        help=f"the stacks of a new lab, with commas: {', '.join(stacks.STACKS)}",
+        help=f"the profiles of a new lab, with commas: {', '.join(stacks.PROFILES)}",
     )
     commands = parser.add_subparsers(dest="command", required=True)
     up = commands.add_parser("up", help="bring a lab up")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import cache, inquest, releases
+from lab import cache, inquest, releases, stacks
 from lab.lab import Lab
 from lab.system import LabError
 
@@ -38,6 +38,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
             pytest.exit("these tests need root; `make test` does not", pytest.ExitCode.USAGE_ERROR)
         try:
             cache.prepare()
+            stacks.install(stacks.choose())
             releases.prepare(releases.of_nodes(None, NODES))
         except LabError as error:
             pytest.exit(

@@ -34,7 +34,7 @@ OF_A_NODE = (
     "for once in 1 2; do ps -eLo pid,tid,stat,wchan:20,cputime,args | grep [q]emu-system |"
     " cut -c1-160; sleep 1; done",
     f"tail -n {LINES} /var/log/libvirt/qemu/$domain.log",
-    f"tail -n {LINES} /var/log/libvirt/libvirtd.log",
+    f"tail -n {LINES} /var/log/libvirt/*d.log",
     f"grep -w $vm /var/log/pacemaker/pacemaker.log | tail -n {LINES}",
 )
 

@@ -12,13 +12,13 @@ from types import TracebackType
 from typing import Self
 from xml.etree.ElementTree import Element
 
-from lab import bmc, cache, inquest, keeper, network, pace, releases, reset, seed
+from lab import bmc, cache, enterprise, inquest, keeper, network, pace, releases, reset, seed
 from lab.cluster import Cluster
 from lab.consoles import Consoles, Silent
 from lab.guest import Guest
 from lab.node import Node
 from lab.profiles import Profile
-from lab.stacks import NODES, install, list_vms, set_up
+from lab.stacks import NODES, STACKS, choose, install, list_vms, set_up
 from lab.system import LabError, T, call, wait, write
 from support.waiting import PATIENCE_S
 
@@ -70,14 +70,17 @@ class Lab:
         if not 2 <= nodes <= len(cache.NODE_NAMES):
             raise LabError(f"a lab has 2 to {len(cache.NODE_NAMES)} nodes, not {nodes}")
         of = releases.of_nodes(release, nodes)
-        if stacks and of != (releases.HOST,) * len(NODES):
-            raise LabError("a lab with a profile has three nodes of this machine's own release")
-        install(stacks)
+        stacks = choose(stacks)
+        if stacks and set(of) != {releases.HOST}:
+            raise LabError("a lab with a profile has nodes of this machine's own release")
+        if STACKS.keys() & stacks and nodes != len(NODES):
+            raise LabError("a lab with a stack has three nodes")
         lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of, stacks)
         if lab.network.keeper_pid:
             raise LabError(f"a lab is up already in {lab.base}")
         lab.down()
         cache.prepare()
+        install(stacks)
         releases.prepare(of)
         lab.base.mkdir(parents=True, exist_ok=True)
         call("mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "vmferry-lab", lab.base)
@@ -85,7 +88,7 @@ class Lab:
             lines = [f"{node} {release}\n" for node, release in lab.releases.items()]
             write(lab.base / "nodes.txt", "".join(lines))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
-            write(lab.ssh_config, seed.ssh_config(lab.nodes, lab.known_hosts))
+            write(lab.ssh_config, seed.ssh_config(lab.nodes, lab.known_hosts, lab.user))
             for name in stacks:
                 write(lab.base / "stacks" / name, "")
             if "ipmi" in stacks:
@@ -176,6 +179,26 @@ class Lab:
         """An ssh_config with every node by name."""
         return self.base / "ssh_config"
 
+    @property
+    def is_enterprise(self) -> bool:
+        return enterprise.NAME in self.stacks
+
+    @property
+    def user(self) -> str:
+        """The account with which the operator logs in."""
+        return "ops" if self.is_enterprise else "root"
+
+    @property
+    def login_options(self) -> tuple[str, ...]:
+        """The options with which vmferry reaches the nodes."""
+        sudo = ("--sudo",) if self.is_enterprise else ()
+        return (f"--ssh-config={self.ssh_config}", *sudo)
+
+    @property
+    def qemu_daemon(self) -> str:
+        """The daemon of libvirt that runs the guests."""
+        return "virtqemud" if self.is_enterprise else "libvirtd"
+
     def enter_network(self) -> None:
         """Move this thread, and what it starts from now on, to where the nodes are reached."""
         if self._home is None:
@@ -251,6 +274,19 @@ class Lab:
     def start_libvirtd(self, node: str) -> None:
         """Start a node's libvirtd again."""
         self.members[node].start_daemons("libvirtd")
+
+    def find_libvirt_pid(self, node: str) -> str:
+        """Return the process id of `qemu_daemon` on a node. One that has ended idle is started."""
+        self.run(node, "virsh", "uri")
+        return self.run(node, "cat", f"/run/{self.qemu_daemon}.pid").strip()
+
+    def stop_daemon(self, node: str, daemon: str) -> None:
+        """End one of libvirt's modular daemons, and close its sockets."""
+        self.members[node].stop_daemon(daemon)
+
+    def start_daemon(self, node: str, daemon: str) -> None:
+        """Undo `stop_daemon`."""
+        self.members[node].start_daemons(daemon)
 
     def stop_pacemaker(self, node: str) -> None:
         """Stop Pacemaker on a node in good order."""

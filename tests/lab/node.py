@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab import cache, files, seed
+from lab import cache, enterprise, files, seed
 from lab.network import Network
 from lab.releases import Root
 from lab.system import LabError, call, command_line, read_pid, spawn, wait
@@ -51,6 +51,11 @@ class Node:
     def root(self) -> Path:
         """The node's root directory as the host reaches it."""
         return Path(f"/proc/{self._power()}/root")
+
+    @property
+    def is_modular(self) -> bool:
+        """Whether the node has libvirt's modular daemons instead of libvirtd."""
+        return Path(f"{self.root}{enterprise.ENABLED_SOCKETS}").is_dir()
 
     def format(self, nodes: Sequence[str], root: Root, stacks: Sequence[str]) -> None:
         """Give the node a new disk."""
@@ -98,9 +103,18 @@ class Node:
             wait(lambda: not self.init_pid, PATIENCE_S, f"{self.name} is dead", every_s=0.02)
 
     def stop_libvirtd(self) -> None:
-        """End libvirtd; the domains go on. On a busy machine 10 s were not enough (3.0.0)."""
+        """End libvirtd, or virtqemud in its place; the domains go on."""
+        if self.is_modular:
+            self.stop_daemon("virtqemud")
+            return
         self.run("bash", "-c", 'kill "$(cat /run/libvirtd.pid)"')
         wait(lambda: not self.has_libvirtd(), PATIENCE_S, f"libvirtd on {self.name} ends")
+
+    def stop_daemon(self, daemon: str) -> None:
+        """End one of libvirt's modular daemons, and close its sockets."""
+        pid_file = self.root / f"run/{daemon}.socket.pid"
+        self.run("kill", pid_file.read_text().strip())
+        wait(lambda: not pid_file.exists(), PATIENCE_S, f"{daemon} on {self.name} ends", 0.05)
 
     def stop_pacemaker(self) -> None:
         """End Pacemaker in good order: what runs here is stopped or moved first."""
@@ -117,6 +131,9 @@ class Node:
         self.run("bash", "-c", files.text("node-daemons.sh"), "lab-daemons", name)
 
     def has_libvirtd(self) -> bool:
+        """Tell whether libvirtd runs, or the socket of virtqemud listens."""
+        if self.is_modular:
+            return (self.root / "run/virtqemud.socket.pid").exists()
         return bool(self.run("pidof", "libvirtd", check=False).strip())
 
     def _is_booted(self) -> bool:

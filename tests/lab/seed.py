@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cache, cib, files, pacemaker
+from lab import cache, cib, enterprise, files, pacemaker
 from lab.network import OPERATOR, address
 from lab.releases import Root
 from lab.stacks import list_vms, twin
@@ -43,12 +43,12 @@ def known_hosts(nodes: Sequence[str]) -> str:
     return "".join(f"{node},{address(node)} {cache.public(f'host-{node}')}" for node in nodes)
 
 
-def ssh_config(nodes: Sequence[str], known: Path) -> str:
+def ssh_config(nodes: Sequence[str], known: Path, user: str = "root") -> str:
     """What an operator has in ~/.ssh/config."""
     return "".join(
         f"Host {node}\n"
         f"  HostName {address(node)}\n"
-        "  User root\n"
+        f"  User {user}\n"
         f"  IdentityFile {cache.key('operator')}\n"
         "  IdentitiesOnly yes\n"
         f"  UserKnownHostsFile {known}\n"
@@ -69,6 +69,8 @@ def fill_upper(
     _users(upper, root)
     _cluster(upper, nodes, root, stacks)
     pacemaker.add_layer(upper, root)
+    if enterprise.NAME in stacks:
+        enterprise.copy_to(upper)
     if root.capabilities.is_dir():
         shutil.copytree(root.capabilities, upper / "var/cache/libvirt/qemu/capabilities")
 

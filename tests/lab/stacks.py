@@ -1,18 +1,19 @@
 """Real storage, locking, fencing and networks for a lab of three nodes, in any combination.
 
 Each stack has a script in `files/stacks`. A lab with stacks has their guests instead of the usual
-ones.
+ones. The profile `enterprise` is set up like a stack, but changes only the nodes.
 """
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING
 
-from lab import bmc, cache, files, packages
+from lab import bmc, cache, enterprise, files, packages
 from lab.cib import VM, VMS
 from lab.network import address
 from lab.system import LabError
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 NODES = cache.NODE_NAMES[:3]
 CEPH_SECRET = "7c0ffee0-0000-4000-8000-000000000002"
 SCRIPT_S = 600
+VARIABLE = "VMFERRY_LAB_PROFILE"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,20 +63,31 @@ STACKS = {
     "links": Stack((), _ON_A_FILE),
     "tls": Stack(("gnutls-bin",), _ON_A_FILE),
 }
+PROFILES = STACKS | {enterprise.NAME: Stack((), ())}
+
+
+def choose(names: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return these profiles, or else those that VMFERRY_LAB_PROFILE names. Raises LabError."""
+    chosen = tuple(names or os.environ.get(VARIABLE, "").replace(",", " ").split())
+    if unknown := set(chosen) - set(PROFILES):
+        raise LabError(f"no profile {', '.join(sorted(unknown))}: {', '.join(PROFILES)}")
+    if enterprise.NAME in chosen and len(chosen) > 1:
+        raise LabError("the profile enterprise cannot be combined: the others configure libvirtd")
+    return chosen
 
 
 def install(names: Sequence[str]) -> None:
     """Install the packages of these stacks. Raises LabError."""
-    if unknown := set(names) - set(STACKS):
-        raise LabError(f"no profile {', '.join(sorted(unknown))}: {', '.join(STACKS)}")
-    if wanted := [package for name in names for package in STACKS[name].packages]:
+    if enterprise.NAME in names:
+        enterprise.prepare()
+    if wanted := [package for name in names for package in PROFILES[name].packages]:
         with cache.locked():
             packages.install(cache.DIRECTORY / "apt.log", wanted)
 
 
 def list_vms(names: Sequence[str]) -> tuple[VM, ...]:
     """Return the VMs of a lab with these stacks; without any, the usual ones."""
-    vms = dict.fromkeys(vm for name in names for vm in STACKS[name].vms)
+    vms = dict.fromkeys(vm for name in names for vm in PROFILES[name].vms)
     return tuple(VM(**asdict(vm) | {"tls": "tls" in names}) for vm in vms) or VMS
 
 
@@ -91,7 +104,7 @@ def set_up(names: Sequence[str], nodes: Sequence[Node]) -> None:
 
 
 def _set_up(name: str, node: Node) -> None:
-    images = " ".join(each.name for vm in STACKS[name].vms for each in (vm, twin(vm)))
+    images = " ".join(each.name for vm in PROFILES[name].vms for each in (vm, twin(vm)))
     run(node, f"IMAGES='{images}'\n{files.text(f'stacks/{name}.sh')}")
 
 

@@ -261,7 +261,7 @@ class _Trial:
     @contextmanager
     def _start(self, words: Sequence[str], who: str = OPERATOR) -> Iterator[_Call]:
         """The block ends when the command has."""
-        login = ("--host", "alpha", "--ssh-config", self._lab.ssh_config)
+        login = ("--host", "alpha", *self._lab.login_options)
         with TemporaryFile("w+") as stdout, TemporaryFile("w+") as stderr:
             process = subprocess.Popen(
                 (self._program, *login, *words, "--yes", "--json", "--log", self._log),

@@ -14,10 +14,20 @@ from backends.doctor.recheck import check_migrations
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
 from lab import Lab, LabError
-from support.doctor.breaking import changed_file, covered, hidden, libvirtd, places, spare, wrong
+from support.doctor.breaking import (
+    changed_file,
+    covered,
+    hidden,
+    libvirtd,
+    places,
+    spare,
+    without_tcp,
+    wrong,
+)
 from support.doctor.fixtures import Doctor, Preview
 from support.doctor.tls import Authority
 from support.doctor_report import examined
+from support.live.login import login_to
 from support.waiting import PATIENCE_S
 
 
@@ -91,7 +101,7 @@ async def test_a_libvirtd_that_does_not_listen(
     new: str,
     told: str,
 ) -> None:
-    with libvirtd(seeded_lab, "bravo", options=options, old=old, new=new):
+    with without_tcp(seeded_lab, "bravo", options=options, old=old, new=new):
         report = await doctor()
         there, elsewhere = await preview("web1", "bravo"), await preview("web1", "charlie")
         with pytest.raises(LabError, match="refused"):
@@ -104,6 +114,10 @@ async def test_a_libvirtd_that_does_not_listen(
     assert "qemu+tcp://bravo/system cannot be reached" in "; ".join(there.verdict.reasons)
     assert elsewhere.verdict.kind is VerdictKind.LIVE
     silent = next(each for each in found if each.check == "tcp listener")
+    if seeded_lab.is_enterprise:
+        advice = [line for fix in report.fixes(silent) for line in fix.lines]
+        assert any("virtproxyd-tcp.socket" in line for line in advice), advice
+        return
     assert told in silent.seen
     if told != "without --listen":
         assert any(fix.file == "/etc/libvirt/libvirtd.conf" for fix in report.fixes(silent))
@@ -165,7 +179,7 @@ async def test_a_snapshot_and_a_backup_keep_a_guest_where_it_is(seeded_lab: Lab)
     seeded_lab.run("alpha", "virsh", "snapshot-create-as", "web1", "nightly", "--disk-only")
     seeded_lab.run("alpha", "tee", "/tmp/backup.xml", stdin=BACKUP)
     seeded_lab.run("alpha", "virsh", "backup-begin", "web2", "/tmp/backup.xml")
-    login = Login(ssh_config=seeded_lab.ssh_config)
+    login = login_to(seeded_lab)
     targets = {"web1": "bravo", "web2": "charlie"}
     async with LiveBackend(["charlie"], login, read_only=True) as backend:
         found = (await check_migrations(backend, targets)).harmful.findings
@@ -280,7 +294,7 @@ async def test_tls_with_an_expired_certificate(seeded_lab: Lab, doctor: Doctor) 
 
 @pytest.mark.long
 async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
-    login = Login(ssh_config=seeded_lab.ssh_config)
+    login = login_to(seeded_lab)
     with covered(seeded_lab, "bravo", "/usr/bin/ss", "#!/bin/sh\nexec sleep 600\n", "755"):
         async with LiveBackend(["charlie"], login, read_only=True) as backend:
             report = await examine(backend)

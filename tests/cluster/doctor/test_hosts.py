@@ -6,7 +6,7 @@ import pytest
 
 from lab import Lab, LabError
 from lab.cluster import VM_NAMES
-from support.doctor.breaking import libvirtd, places, wrong
+from support.doctor.breaking import places, without_tcp, wrong
 from support.doctor.fixtures import Doctor
 from support.waiting import PATIENCE_S
 
@@ -72,7 +72,7 @@ async def test_a_node_that_vms_are_kept_from_needs_no_libvirt(
             PATIENCE_S,
             "no VM is on charlie",
         )
-        with libvirtd(seeded_lab, "charlie", options="-d"):
+        with without_tcp(seeded_lab, "charlie", options="-d"):
             report = await doctor()
     finally:
         seeded_lab.run("alpha", *scope, avoid, "--delete")

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 import pytest
 
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
 from backends.doctor.checks.storage.lvm import GROUPS, parse_groups
 from backends.doctor.checks.storage.sanlock import LEASES, LIBVIRT
 from backends.model.findings import Finding, State, Topic
 from backends.model.impact import Effect
 from lab import Lab, LabError
 from support.doctor_report import examined
+from support.live.login import login_to
 from support.waiting import PATIENCE_S
 
 TOPICS = (Topic.STORAGE, Topic.LOCKING)
@@ -37,7 +37,7 @@ JOIN = "sanlock client add_lockspace -o 1 -s {space}:{host_id}:{path}:0"
 
 async def look(lab: Lab) -> list[Finding]:
     """What the doctor says of storage and locking."""
-    async with LiveBackend(["alpha"], Login(ssh_config=lab.ssh_config), read_only=True) as backend:
+    async with LiveBackend(["alpha"], login_to(lab), read_only=True) as backend:
         await backend.settled(within_s=PATIENCE_S)
         report = await examined(backend)
     return [finding for finding in report.findings if finding.topic in TOPICS]

@@ -24,7 +24,7 @@ def why_after_failure(lab, home):
     lab.wait(lab.cluster.failures, PATIENCE_S, "the failure")
     lab.wait(lab.cluster.is_idle, PATIENCE_S, "the end of the recovery")
     program = Path(sys.executable).with_name("vmferry")
-    words = [program, "why", "web2", "--host", "alpha", "--ssh-config", lab.ssh_config]
+    words = [program, "why", "web2", "--host", "alpha", *lab.login_options]
     environment = os.environ | {"XDG_STATE_HOME": str(home), "XDG_CONFIG_HOME": str(home)}
     text = subprocess.check_output(words, text=True, env=environment, timeout=PATIENCE_S)
     sys.stdout.write(text)

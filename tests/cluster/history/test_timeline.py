@@ -11,7 +11,7 @@ from itertools import pairwise
 import pytest
 
 from backends.clusters.live.history import SshHistorySource
-from backends.clusters.ssh import HostPool, Login
+from backends.clusters.ssh import HostPool
 from backends.command_log import CommandLog
 from backends.history.backend import PastBackend
 from backends.history.remote import NodeHistory
@@ -20,6 +20,7 @@ from lab.lab import Lab
 from lab.system import wait
 from support.history.timeline import build_timeline
 from support.history.witness import NEAR_S, Seen, as_seen, calm, seen
+from support.live.login import login_to
 
 WHO = "root (with crm_(resource|standby|attribute) )?on (alpha|bravo|charlie)"
 """Pacemaker 3.0 does not tell the tool."""
@@ -27,7 +28,7 @@ PLANTED = "Pl4nted-on-purpose"
 
 
 def site(lab: Lab, log: CommandLog | None = None) -> SshHistorySource:
-    fleet = HostPool([lab.nodes[0]], Login(ssh_config=lab.ssh_config), log or CommandLog())
+    fleet = HostPool([lab.nodes[0]], login_to(lab), log or CommandLog())
     return SshHistorySource(lambda: fleet)
 
 

@@ -7,7 +7,7 @@ import asyncio
 import time
 
 from backends.clusters.live.history import SshHistorySource
-from backends.clusters.ssh import HostPool, Login
+from backends.clusters.ssh import HostPool
 from backends.command_log import CommandLog
 from backends.history.remote import NodeHistory
 from backends.history.why.explain import explain
@@ -16,12 +16,13 @@ from backends.model.plan import ActionKind
 from lab.lab import Lab
 from lab.pace import held
 from lab.system import wait
+from support.live.login import login_to
 
 BLOCK = "with on-fail=block on its migrate_to and migrate_from"
 
 
 def archive(lab: Lab) -> NodeHistory:
-    fleet = HostPool([lab.nodes[0]], Login(ssh_config=lab.ssh_config), CommandLog())
+    fleet = HostPool([lab.nodes[0]], login_to(lab), CommandLog())
     return NodeHistory(SshHistorySource(lambda: fleet))
 
 

@@ -10,10 +10,10 @@ import pytest
 from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import RestartWatch
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
 from backends.model.cluster import VMState
 from lab import Lab
 from support.incidents.truth import NEAR_S
+from support.live.login import login_to
 from support.waiting import until
 
 pytestmark = [pytest.mark.lab, pytest.mark.incident]
@@ -36,7 +36,7 @@ async def test_a_reset_and_a_pause_are_told_once(settled_lab: Lab) -> None:
         assert began <= events[-1].at <= ended + NEAR_S
 
     boots = lab.guest("web1").boots
-    async with LiveBackend(("alpha",), Login(ssh_config=lab.ssh_config)) as backend:
+    async with LiveBackend(("alpha",), login_to(lab)) as backend:
         following = asyncio.create_task(follow())
         await backend.wait_for_answer()
         await until(lambda: backend.cluster.vm("web1").cpu_percent is not None, "libvirt answers")

@@ -26,7 +26,7 @@ def test_a_stop_fails_and_the_node_is_fenced(scene: Scene) -> None:
     scene.begin(db1_stop=5)
     dc = scene.dc()
     boots = scene.lab.guest("mail1").boots
-    scene.lab.run("bravo", "sh", "-c", "kill -STOP $(cat /run/libvirtd.pid)")
+    scene.lab.run("bravo", "kill", "-STOP", scene.lab.find_libvirt_pid("bravo"))
     scene.move("db1", "alpha", by="charlie")
     scene.rebooted("mail1", boots)
     scene.rest()

@@ -22,7 +22,7 @@ def vmferry(
     """Run the installed command as an operator would, without a terminal."""
     hosts = () if host is None else (host,)
     return subprocess.run(
-        [VMFERRY, *words, "--ssh-config", lab.ssh_config, *hosts],
+        [VMFERRY, *words, *lab.login_options, *hosts],
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -147,7 +147,7 @@ class TestHalves:
 
     def test_without_libvirt_python_virsh_answers(self, settled_lab: Lab, tmp_path: Path) -> None:
         program = "import sys; sys.modules['libvirt'] = None; from tui.cli import main; main()"
-        words = ("status", "--json", "--ssh-config", str(settled_lab.ssh_config), "alpha")
+        words = ("status", "--json", *settled_lab.login_options, "alpha")
 
         def complete_status():
             """A node that is busy may answer too late for one look."""

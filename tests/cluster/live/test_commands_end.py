@@ -37,7 +37,7 @@ class Operator:
     """Runs vmferry on the lab, under one Python."""
 
     def __init__(self, lab: Lab, version: str, home: Path) -> None:
-        self._options = ("--ssh-config", str(lab.ssh_config), "alpha")
+        self._options = (*lab.login_options, "alpha")
         self._vmferry = pythons.vmferry(version)
         self.environment = {"PATH": "/usr/bin:/bin", "HOME": str(home)}
 

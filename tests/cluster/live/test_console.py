@@ -18,7 +18,7 @@ from support.waiting import until
 
 def open_consoles(lab: Lab) -> int:
     """The pseudo-terminals that libvirtd has open, on all nodes together."""
-    listed = 'for pid in $(pidof libvirtd); do ls -l "/proc/$pid/fd"; done'
+    listed = 'for pid in $(pidof libvirtd virtqemud); do ls -l "/proc/$pid/fd"; done'
     return sum(lab.run(n, "sh", "-c", listed, check=False).count("/dev/pts/") for n in lab.nodes)
 
 

@@ -7,8 +7,9 @@ from backends.clusters.hypervisor import meminfo
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.hypervisor.virsh import VirshClient
-from backends.clusters.ssh import HostPool, Login
+from backends.clusters.ssh import HostPool
 from backends.command_log import CommandLog
+from support.live.login import login_to
 from support.waiting import PATIENCE_S, until
 
 
@@ -19,7 +20,7 @@ def sizes(sample):
 
 async def test_samples_versions_and_events(settled_lab):
     lab, changed = settled_lab, asyncio.Event()
-    pool = HostPool(["alpha"], Login(ssh_config=lab.ssh_config), CommandLog())
+    pool = HostPool(["alpha"], login_to(lab), CommandLog())
     async with AsyncExitStack() as stack, asyncio.timeout(PATIENCE_S):
         stack.push_async_callback(pool.close)
         host, library = await pool.first_reachable(), LibvirtClient("alpha", lambda: None)

@@ -34,7 +34,7 @@ def without_forwarding(lab: Lab, node: str) -> Iterator[None]:
     try:
         yield
     finally:
-        lab.run(node, "sh", "-c", f"sed -i /DisableForwarding/d {config}; {reload_}")
+        lab.run(node, "sh", "-c", f"sed -i '$d' {config}; {reload_}")
 
 
 @contextmanager

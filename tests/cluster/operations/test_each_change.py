@@ -28,7 +28,7 @@ def run(settled_lab: Lab, tmp_path: Path) -> Run:
     """Runs a command, and returns the VMs that its plan names as stopped."""
 
     def vmferry(line: str) -> set[str]:
-        login = ("--host", "alpha", "--ssh-config", settled_lab.ssh_config)
+        login = ("--host", "alpha", *settled_lab.login_options)
         words = (*login, *line.split(), "--yes", "--allow-reboot", "--json")
         done = subprocess.run(
             (PROGRAM, *words),

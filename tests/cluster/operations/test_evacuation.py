@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
 from backends.journal.store import Journal
 from backends.model.cluster import HypervisorState
 from backends.operations.core.proposal import AnyProposal, Context
@@ -16,6 +15,7 @@ from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.unstandby import propose_return, propose_unstandby
 from lab import Lab
+from support.live.login import login_to
 from support.waiting import until
 from support.workflow_helpers import confirm_and_run
 
@@ -65,7 +65,7 @@ async def test_evacuation_moves_live_vms_and_needs_consent_for_a_reboot(
     lab, journal = settled_lab, Journal(tmp_path)
     bring_third(lab)
     before = {vm: lab.guest(vm) for vm in (*LIVE, COLD)}
-    login = Login(ssh_config=lab.ssh_config)
+    login = login_to(lab)
     async with LiveBackend(["bravo"], login) as backend:
         context = Context(backend, journal)
         whole = await proposed(context, EvacuationWay.VM_BY_VM)
@@ -98,7 +98,7 @@ async def test_standby_evacuation_moves_all_vms_and_offers_their_return(
 ) -> None:
     lab, journal = settled_lab, Journal(tmp_path)
     before = {vm: lab.guest(vm) for vm in LIVE}
-    async with LiveBackend(["bravo"], Login(ssh_config=lab.ssh_config)) as backend:
+    async with LiveBackend(["bravo"], login_to(lab)) as backend:
         context = Context(backend, journal)
         proposal = await proposed(context, EvacuationWay.STANDBY)
         assert proposal.stopped == ()

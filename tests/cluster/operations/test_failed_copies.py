@@ -187,6 +187,8 @@ def test_a_dead_guest_is_not_started_where_libvirtd_has_crashed(operator, afterm
     """Its start would time out, and alpha would be fenced with web1."""
     with operator.running(*MIGRATE) as move, held(lab, "web2"):
         move.until(lambda: is_copying(lab, "web2"), "the copy")
+        if lab.is_enterprise:  # its socket would start virtqemud again
+            lab.stop_libvirtd("alpha")
         lab.run("alpha", "sh", "-c", "kill -KILL $(pidof libvirtd) $(pgrep -f 'guest=web[2],')")
         ended = move.end().expect(FAILED)
     assert "libvirt is down on alpha" in ended.said

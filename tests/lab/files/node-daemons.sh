@@ -10,7 +10,17 @@ start_hooks() {
     [ ! -e "$hook" ] || sh -e "$hook" >>/var/log/lab-boot.log 2>&1 || :
   done
 }
+open_sockets() {
+  [ -e "/run/$1.socket.pid" ] || LANG=de_DE.UTF-8 LC_ALL= socket-unit "$1" >>/var/log/libvirtd.out 2>&1
+}
 start_libvirtd() {
+  if [ -d /etc/lab-sockets ]; then
+    for unit in /etc/lab-sockets/*d.socket; do
+      unit=${unit##*/}
+      open_sockets "${unit%.socket}"
+    done
+    return
+  fi
   pidof libvirtd >/dev/null && return
   setsid /usr/sbin/libvirtd -d -l -f /etc/libvirt/libvirtd.conf -p /run/libvirtd.pid >>/var/log/libvirtd.out 2>&1
 }
@@ -30,5 +40,8 @@ start_cluster() {
 }
 set -e
 for daemon in ${1:-sshd libvirtd cluster}; do
-  "start_$daemon"
+  case $daemon in
+    virt*) open_sockets "$daemon" ;;
+    *) "start_$daemon" ;;
+  esac
 done

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from backends.model.findings import Finding, Report, State
-from lab import Lab
+from lab import Lab, enterprise
 from support.waiting import PATIENCE_S
 
 LISTEN = "-d -l"
@@ -52,7 +52,7 @@ def hidden(lab: Lab, node: str, path: str) -> Iterator[None]:
 @contextmanager
 def covered(lab: Lab, node: str, path: str, text: str, mode: str = "644") -> Iterator[None]:
     """Another file in its place on one node, however many nodes share it."""
-    cover = f"/tmp/cover-{path.rpartition('/')[2]}"
+    cover = f"/var/tmp/cover-{path.rpartition('/')[2]}"
     lab.run(node, "tee", cover, stdin=text)
     lab.run(node, "chmod", mode, cover)
     lab.run(node, "mount", "--bind", cover, path)
@@ -66,8 +66,11 @@ def restart_libvirtd(lab: Lab, node: str, options: str = LISTEN) -> None:
     """End a node's libvirtd and start it with these options; its guests run on."""
     if lab.members[node].has_libvirtd():
         lab.stop_libvirtd(node)
-    command = f"setsid libvirtd {options} -p /run/libvirtd.pid >>/var/log/libvirtd.out 2>&1"
-    lab.run(node, "bash", "-c", command)
+    if lab.is_enterprise:
+        lab.start_libvirtd(node)
+    else:
+        command = f"setsid libvirtd {options} -p /run/libvirtd.pid >>/var/log/libvirtd.out 2>&1"
+        lab.run(node, "bash", "-c", command)
     lab.wait(lambda: lab.run(node, "virsh", "uri", check=False), PATIENCE_S, "libvirtd answers")
 
 
@@ -77,11 +80,33 @@ def libvirtd(
 ) -> Iterator[None]:
     """A node's libvirtd with other options, or another line in its configuration."""
     try:
-        with changed_file(lab, node, "/etc/libvirt/libvirtd.conf", old, new):
+        with changed_file(lab, node, f"/etc/libvirt/{lab.qemu_daemon}.conf", old, new):
             restart_libvirtd(lab, node, options)
             yield
     finally:
         restart_libvirtd(lab, node)
+
+
+def switch_socket(lab: Lab, node: str, transport: str, *, on: bool) -> None:
+    """Enable or disable virtproxyd's socket for tcp or tls."""
+    unit = f"{enterprise.ENABLED_SOCKETS}/virtproxyd-{transport}.socket"
+    lab.stop_daemon(node, "virtproxyd")
+    lab.run(node, "touch" if on else "rm", unit)
+    lab.start_daemon(node, "virtproxyd")
+
+
+@contextmanager
+def without_tcp(lab: Lab, node: str, **change: str) -> Iterator[None]:
+    """Close libvirt's TCP port: by this change of libvirtd, or by disabling virtproxyd's socket."""
+    if not lab.is_enterprise:
+        with libvirtd(lab, node, **change):
+            yield
+        return
+    switch_socket(lab, node, "tcp", on=False)
+    try:
+        yield
+    finally:
+        switch_socket(lab, node, "tcp", on=True)
 
 
 @contextmanager

@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
 from backends.model.findings import Report
 from backends.model.plan import Plan
 from lab import Lab, inquest
 from support.doctor_report import examined
+from support.live.login import login_to
 from support.workflow_helpers import preview_plan
 
 Doctor = Callable[[], Awaitable[Report]]
@@ -31,7 +31,7 @@ def doctor(seeded_lab: Lab) -> Doctor:
     """Examine the lab, entered by charlie."""
 
     async def call() -> Report:
-        login = Login(ssh_config=seeded_lab.ssh_config)
+        login = login_to(seeded_lab)
         async with LiveBackend(["charlie"], login, read_only=True) as backend:
             return await examined(backend)
 
@@ -43,7 +43,7 @@ def preview(seeded_lab: Lab) -> Preview:
     """What `vmferry preview` says on the lab, entered by charlie."""
 
     async def call(vm: str, node: str) -> Plan:
-        login = Login(ssh_config=seeded_lab.ssh_config)
+        login = login_to(seeded_lab)
         async with LiveBackend(["charlie"], login, read_only=True) as backend:
             return await preview_plan(backend, vm, node)
 

@@ -10,10 +10,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from lab import Lab
-from support.doctor.breaking import restart_libvirtd
+from support.doctor.breaking import restart_libvirtd, switch_socket
 
 PKI = "/etc/pki"
-LIBVIRTD_CONF = "/etc/libvirt/libvirtd.conf"
 _EXPIRES_WHILE_IT_RUNS = "tls_no_sanity_certificate = 1"
 """With an expired one libvirtd would not start; one that runs never looks again."""
 
@@ -85,16 +84,24 @@ class Authority:
             ("libvirt/private/clientkey.pem", client_key),
         ):
             lab.run(node, "install", "-D", "-m", "600", "/dev/stdin", f"{PKI}/{path}", stdin=text)
-        _listen(lab, node, "listen_tls = 0", f"listen_tls = 1\\n{_EXPIRES_WHILE_IT_RUNS}")
+        lab.run(node, "tee", "-a", _settings(lab), stdin=f"{_EXPIRES_WHILE_IT_RUNS}\n")
+        _listen(lab, node, on=True)
 
     def strip(self, lab: Lab, node: str) -> None:
-        lab.run(node, "sed", "-i", f"/{_EXPIRES_WHILE_IT_RUNS}/d", LIBVIRTD_CONF)
-        _listen(lab, node, "listen_tls = 1", "listen_tls = 0")
+        lab.run(node, "sed", "-i", f"/{_EXPIRES_WHILE_IT_RUNS}/d", _settings(lab))
+        _listen(lab, node, on=False)
         lab.run(node, "rm", "-rf", f"{PKI}/CA", f"{PKI}/libvirt")
 
 
-def _listen(lab: Lab, node: str, old: str, new: str) -> None:
-    lab.run(node, "sed", "-i", f"s/{old}/{new}/", LIBVIRTD_CONF)
+def _settings(lab: Lab) -> str:
+    return "/etc/libvirt/virtproxyd.conf" if lab.is_enterprise else "/etc/libvirt/libvirtd.conf"
+
+
+def _listen(lab: Lab, node: str, *, on: bool) -> None:
+    if lab.is_enterprise:
+        switch_socket(lab, node, "tls", on=on)
+        return
+    lab.run(node, "sed", "-i", f"s/^listen_tls = ./listen_tls = {on:d}/", _settings(lab))
     restart_libvirtd(lab, node)
 
 

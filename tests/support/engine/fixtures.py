@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
 from backends.journal.store import Journal
 from lab import Lab
 from support.engine.aftermath import Aftermath
 from support.engine.interrupted_command import CommandLine
 from support.engine.operator import Operator
 from support.engine.tally import Tally
+from support.live.login import login_to
 
 Connect = Callable[..., LiveBackend]
 
@@ -33,7 +33,7 @@ def connect(settled_lab: Lab) -> Connect:
 
 
 def new_backend(lab: Lab, host: str = "charlie") -> LiveBackend:
-    return LiveBackend([host], Login(ssh_config=lab.ssh_config))
+    return LiveBackend([host], login_to(lab))
 
 
 @pytest.fixture

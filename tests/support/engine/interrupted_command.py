@@ -73,7 +73,7 @@ class CommandLine:
         killed. `killed_at`: a later point. `impatient`: it waits seconds for a new boot id,
         instead of minutes."""
         hosts = [f"--host={node}" for node in self.lab.nodes]
-        argv = [*words, "--json", f"--ssh-config={self.lab.ssh_config}", *hosts]
+        argv = [*words, "--json", *self.lab.login_options, *hosts]
         points = [point for point in (at, killed_at) if point]
         argv = [json.dumps(points), str(impatient), *argv]
         result, reached = Result(), []

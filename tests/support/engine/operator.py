@@ -74,7 +74,7 @@ class Operator:
     def running(self, *words: str, on_terminal: bool = False) -> Iterator[Running]:
         """The command is killed if it outlives the block. A failed test shows what it printed."""
         self.home.mkdir(exist_ok=True)
-        login = (f"--ssh-config={self.lab.ssh_config}", *(f"--host={n}" for n in self.lab.nodes))
+        login = (*self.lab.login_options, *(f"--host={n}" for n in self.lab.nodes))
         argv = [str(PROGRAM), *words, *login]
         if on_terminal:
             command = f"TERM=dumb exec {shlex.join(argv)}"

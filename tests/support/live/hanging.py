@@ -23,7 +23,7 @@ virsh create --paused /dev/stdin
 rm /run/hung/disk; mkfifo /run/hung/disk
 setsid virsh domblkinfo hung vda >/run/hung/told 2>&1 </dev/null &
 """
-HANGING = 'grep -l wait_for_partner /proc/"$(cat /run/libvirtd.pid)"/task/*/wchan'
+HANGING = 'grep -l wait_for_partner /proc/"$0"/task/*/wchan'
 """A thread that opens a named pipe which nobody writes to waits in this function of Linux."""
 RELEASE = ": <>/run/hung/disk; virsh destroy hung; rm -r /run/hung"
 
@@ -36,8 +36,8 @@ def blocked_domain(lab: Lab, node: str) -> Iterator[None]:
     """
     _leave_to_itself(lab)
     try:
+        hanging = ("sh", "-c", HANGING, lab.find_libvirt_pid(node))
         lab.run(node, "sh", "-c", BLOCK, stdin=DOMAIN)
-        hanging = ("sh", "-c", HANGING)
         lab.wait(lambda: lab.run(node, *hanging, check=False), PATIENCE_S, "a call that hangs")
         yield
     finally:
@@ -48,12 +48,12 @@ def blocked_domain(lab: Lab, node: str) -> Iterator[None]:
 def halted_libvirtd(lab: Lab, node: str) -> Iterator[None]:
     """A libvirtd that does nothing, and goes on at the end."""
     _leave_to_itself(lab)
-    signal = 'kill -s "$0" "$(cat /run/libvirtd.pid)"'
-    lab.run(node, "sh", "-c", signal, "STOP")
+    pid = lab.find_libvirt_pid(node)
+    lab.run(node, "kill", "-STOP", pid)
     try:
         yield
     finally:
-        lab.run(node, "sh", "-c", signal, "CONT")
+        lab.run(node, "kill", "-CONT", pid)
 
 
 def _leave_to_itself(lab: Lab) -> None:
@@ -66,7 +66,7 @@ def _leave_to_itself(lab: Lab) -> None:
 
 def busy_workers(lab: Lab, node: str) -> int:
     """How many of libvirtd's workers are at a call, beside those for what never waits."""
-    told = lab.run(node, "virt-admin", "srv-threadpool-info", "libvirtd")
+    told = _administer(lab, node, "srv-threadpool-info")
     counts = {name: int(count) for name, count in re.findall(r"(\w+)\s*: (\d+)", told)}
     return counts["nWorkers"] - counts["freeWorkers"]
 
@@ -77,7 +77,7 @@ def occupy_workers(lab: Lab, node: str, count: int) -> None:
     All workers are started first: libvirt's pool stops growing once more calls wait than workers
     are free (`virThreadPoolSendJob`).
     """
-    lab.run(node, "virt-admin", "srv-threadpool-set", "libvirtd", "--min-workers", "20")
+    _administer(lab, node, "srv-threadpool-set", "--min-workers", "20")
     for busy in range(busy_workers(lab, node), count):
         lab.run(node, "sh", "-c", "setsid -f virsh domstats --state >/dev/null 2>&1 </dev/null")
         lab.wait(lambda n=busy: busy_workers(lab, node) > n, PATIENCE_S, f"{busy + 1} busy workers")
@@ -85,5 +85,10 @@ def occupy_workers(lab: Lab, node: str, count: int) -> None:
 
 def clients(lab: Lab, node: str) -> int:
     """How many connections libvirtd has."""
-    told = lab.run(node, "virt-admin", "srv-clients-list", "libvirtd")
+    told = _administer(lab, node, "srv-clients-list")
     return len(re.findall(r"^ *\d+ ", told, re.MULTILINE))
+
+
+def _administer(lab: Lab, node: str, command: str, *options: str) -> str:
+    daemon = lab.qemu_daemon
+    return lab.run(node, "virt-admin", "-c", f"{daemon}:///system", command, daemon, *options)

@@ -47,7 +47,7 @@ class Site:
 
     def command(self, *words: str) -> list[str]:
         hosts = (f"--host={node}" for node in self.lab.nodes)
-        return [str(PROGRAM), *words, f"--ssh-config={self.lab.ssh_config}", *hosts]
+        return [str(PROGRAM), *words, *self.lab.login_options, *hosts]
 
     @property
     def environment(self) -> dict[str, str]:

@@ -20,7 +20,8 @@ class LiveStage(Stage):
     def __init__(self, lab: Lab, *, read_only: bool = False) -> None:
         self._lab = lab
         login = Login(
-            user="root",
+            user=lab.user,
+            sudo=lab.is_enterprise,
             ssh_config=lab.ssh_config,
             known_hosts=lab.known_hosts,
             identity=lab.identity,
