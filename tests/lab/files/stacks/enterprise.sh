@@ -12,7 +12,7 @@ for unit in /etc/lab-sockets/*d.socket; do
 done
 rm /usr/sbin/libvirtd /etc/libvirt/libvirtd.conf
 # The vendors' virsh goes straight to virtqemud. Debian's would prefer virtproxyd.
-echo 'remote_mode = "direct"' >>/etc/libvirt/libvirt.conf
+printf '%s\n' 'remote_mode = "direct"' 'uri_default = "qemu:///system"' >>/etc/libvirt/libvirt.conf
 chmod 700 /etc/libvirt
 
 echo 'Nur befugte Benutzer.' >/etc/issue.net
