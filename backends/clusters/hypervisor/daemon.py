@@ -9,6 +9,7 @@ import re
 
 from backends.clusters.ssh import Host
 from backends.model import daemons
+from backends.model.distribution import Package, advise_install
 from backends.model.errors import NotPermitted, VmferryError
 from backends.model.failures import cite
 
@@ -58,7 +59,9 @@ async def _connect(host: Host, *options: str) -> tuple[str, str]:
     setup, _, rest = answer.stdout.decode(errors="replace").rpartition("\0")
     said, _, status = rest.strip().rpartition("\n")
     if status == _NOT_INSTALLED:
-        raise VirshMissing("virsh is not installed there", where=host.name, fix="install libvirt")
+        raise VirshMissing(
+            "virsh is not installed there", where=host.name, fix=advise_install(Package.VIRSH, None)
+        )
     return setup, said.strip()
 
 

@@ -12,6 +12,7 @@ from backends.domain.parser import parse_domain
 from backends.journal.intents import AdoptionIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.cluster_shell import in_shell
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
@@ -172,7 +173,8 @@ def _begin_draft(
 def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
     if cluster.startup_probes is not True:
         what = "without enable-startup-probes, Pacemaker would not find a running guest"
-        raise Refused(what, fix=str(commands.set_option("enable-startup-probes", "true")))
+        enable = commands.set_option("enable-startup-probes", "true")
+        raise Refused(what, fix=in_shell(str(enable), cluster.shell))
     if cluster.maintenance:
         raise Refused("the cluster is in maintenance mode, which hides what Pacemaker would do")
     if intent.is_running and not (node := require_node(cluster, intent.node)).can_host:

@@ -26,10 +26,7 @@ from backends.doctor.uris import (
     target_decides,
     target_name,
 )
-from backends.model.distribution import (
-    CHRONY_UNIT,
-    unit_fixes,
-)
+from backends.model.distribution import CHRONY_UNIT, unit_fixes
 from backends.model.findings import (
     Code,
     Finding,

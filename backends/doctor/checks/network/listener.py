@@ -22,10 +22,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
 from backends.model.daemons import MODULAR, MONOLITHIC
-from backends.model.distribution import (
-    Package,
-    install_fixes,
-)
+from backends.model.distribution import Package, install_fixes
 from backends.model.failures import cite
 from backends.model.findings import (
     Code,

@@ -7,9 +7,7 @@ from collections.abc import Collection, Mapping
 
 from msgspec import Struct, field
 
-from backends.model.distribution import (
-    OPTIONS_FOLDER,
-)
+from backends.model.distribution import OPTIONS_FOLDER
 from backends.model.findings import Family, Fix
 
 _DEFAULT_PORTS = {"tcp": "16509", "tls": "16514"}

@@ -12,10 +12,7 @@ from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
-from backends.model.distribution import (
-    Package,
-    install_fixes,
-)
+from backends.model.distribution import Package, install_fixes
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
