@@ -158,7 +158,10 @@ def _here(node: str, places: tuple[Place, ...]) -> Iterator[str]:
     others = [place for place in places if place.node != node and place.score is not None]
     best = others[0] if others else None
     if best is None or best.score is None or own.score > best.score:
-        yield f"{node} has the highest score for it ({in_words(own.score)})"
+        text = f"{node} has the highest score for it ({in_words(own.score)})"
+        if best is not None and (best.score or 0) > 0:  # a preference that is outweighed
+            text += f", ahead of {best.node} ({in_words(best.score)})"
+        yield text
     elif own.score == best.score:
         equal = ", ".join(place.node for place in others if place.score == own.score)
         yield (

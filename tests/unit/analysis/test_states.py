@@ -37,3 +37,10 @@ def test_a_move_a_placement_and_an_audit_give_the_same_reason(state: NodeState) 
 
 def test_nothing_is_said_against_a_node_that_is_online() -> None:
     assert why_no_vm_starts(NodeState.ONLINE) is None
+
+
+@pytest.mark.parametrize(("score", "ending"), [(20, ", ahead of bravo (20)"), (0, "")])
+def test_a_placement_names_the_preference_that_is_outweighed(score: int, ending: str) -> None:
+    cluster = make_cluster(vm("web1"))
+    found = placement.of_vm(cluster, cluster.vms[0], {"alpha": 100, "bravo": score})
+    assert found.reasons == (f"alpha has the highest score for it (100){ending}",)
