@@ -47,7 +47,7 @@ _ON_A_FILE = (_writer("web2"),)
 
 STACKS = {
     "ceph": Stack(
-        ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "qemu-block-extra"),
+        ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "logrotate", "qemu-block-extra"),
         (_writer("rbd1", disk_type="network", source=_RBD),),
     ),
     "gluster": Stack(

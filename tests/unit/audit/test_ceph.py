@@ -73,3 +73,16 @@ def test_a_refusal_through_cephadm_is_quoted_without_its_notes():
         answers[probe.name] = ProbeResult(done.returncode, done.stdout, done.stderr)
     [problem] = judge_replicas("alpha", daemons, answers)
     assert problem.text == "Ceph needs alpha: Error EBUSY"
+
+
+def test_ceph_keeps_the_arguments_of_the_site_and_opens_no_log():
+    tool = """CEPH_ARGS=--id=site
+    ceph() { printenv CEPH_ARGS >&2; }
+    """
+    seen = set()
+    for probe in replica_probes({"ceph-osd": ["/usr/bin/ceph-osd -i 0"]}):
+        done = subprocess.run(
+            ["/bin/sh", "-c", tool + probe.script], capture_output=True, text=True
+        )
+        seen.update(done.stderr.splitlines())
+    assert seen == {"--id=site --log-file=/dev/null --admin-socket="}

@@ -14,7 +14,13 @@ from functools import partial
 from msgspec import Struct
 
 from backends.doctor.checks.storage import secrets
-from backends.doctor.checks.storage.ceph_client import NO_KEY, Login, health_probe, open_probe
+from backends.doctor.checks.storage.ceph_client import (
+    NO_FILES,
+    NO_KEY,
+    Login,
+    health_probe,
+    open_probe,
+)
 from backends.doctor.checks.storage.disks import Storage, known_disks, known_places
 from backends.doctor.checks.storage.kind import (
     Answers,
@@ -56,7 +62,8 @@ from backends.model.text import with_reason
 _CEPHFS = frozenset({"ceph", "fuse.ceph", "fuse.ceph-fuse"})
 _PROTOCOLS = _CEPHFS | {"rbd"}
 _STATUS = "ceph health detail"
-_HEALTH = Probe("ceph health", "ceph health", 20)
+_WITHOUT_FILES = f'export CEPH_ARGS="$CEPH_ARGS {NO_FILES}"'
+_HEALTH = Probe("ceph health", f"{_WITHOUT_FILES}; ceph health", 20)
 _FAULTS = {
     "osd": re.compile(r"Degraded data|Reduced data availability|osds? down"),
     "mon": re.compile(r"mons? down"),
@@ -298,7 +305,7 @@ def _ask_ok_to_stop(kind: str, ids: Sequence[str]) -> Probe:
     of OSDs, so only the first id is looked up."""
     lookup = shlex.join(("ceph", kind, "metadata", ids[0]))
     question = shlex.join(("ceph", kind, "ok-to-stop", *ids))
-    return Probe(f"ceph {kind}", f"{lookup} >/dev/null && {question}", 20)
+    return Probe(f"ceph {kind}", f"{_WITHOUT_FILES}; {lookup} >/dev/null && {question}", 20)
 
 
 def _judge_daemons(daemons: Daemons, answers: Answers) -> Need | None:

@@ -19,9 +19,13 @@ from backends.model.findings import Probe
 NO_KEY = 77
 """The exit status if libvirt does not give the key."""
 
+NO_FILES = "--log-file=/dev/null --admin-socket="
+"""For every call of a client. A hypervisor's ceph.conf often names both files after `$pid`, so each
+call would leave a new log, which logrotate never deletes."""
+
 _RUN = rf"""
 secret=$1 wait=$2 key=; shift 2
-CEPH_ARGS="--log-file=/dev/null --admin-socket= --client-mount-timeout=$wait"
+CEPH_ARGS="{NO_FILES} --client-mount-timeout=$wait"
 CEPH_ARGS="$CEPH_ARGS --rados-mon-op-timeout=$wait --rados-osd-op-timeout=$wait"
 if [ -n "$secret" ]; then
 {secrets.READ_KEY}
