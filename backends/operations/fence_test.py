@@ -29,6 +29,7 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.failures import cite
+from backends.model.fencings import list_new_fencings
 from backends.model.plan import Command
 from backends.model.resources import ChangedOption
 from backends.model.text import all_of, with_reason
@@ -262,7 +263,8 @@ async def _follow_fencing(
         with suppress(VmferryError):
             await backend.refresh()
         cluster = backend.cluster
-        statuses = {e.status for e in cluster.fencing if e.node == node and e not in earlier}
+        new = list_new_fencings(earlier, cluster.fencing)
+        statuses = {each.status for each in new if each.node == node}
         if "pending" not in statuses and cluster.stale_pacemaker() is None:
             return "success" if "success" in statuses else next(iter(statuses), None)
         await let_pass(backend, _ASK_EVERY_S)
