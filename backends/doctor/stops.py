@@ -147,6 +147,7 @@ def _report_undescribed(context: CheckContext) -> Iterator[Finding]:
             is_late = not facts.denied
         else:
             seen, is_late = f"libvirt on {vm.node} did not describe it", not output.answered
+        is_root = context.output(vm.node, USER.name).stdout.strip() == "0"
         yield Finding(
             Topic.NODE,
             DOMAINS,
@@ -155,5 +156,5 @@ def _report_undescribed(context: CheckContext) -> Iterator[Finding]:
             vm=vm.id,
             doubt=Doubt.NO_ANSWER if is_late else Doubt.CANNOT_ASK,
             impact=Impact(stop=Stop.UNKNOWN),
-            code=Code.DAEMON if is_down(output.stderr) else None,
+            code=Code.DAEMON if is_down(output.stderr, is_root=is_root) else None,
         )

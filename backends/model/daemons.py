@@ -24,6 +24,7 @@ _LISTENING = re.compile(r" 00010000 .*/run/libvirt/(\w+)-sock$", re.MULTILINE)
 _INSTALLED = re.compile(r"/usr/sbin/(\w+)")
 _ENABLED = re.compile(r"\.wants/(\w+)\.")
 _WITHOUT_VIRTLOGD = re.compile(r"^ *stdio_handler\W+(file|unknown)", re.MULTILINE)
+_SOCKET = re.compile(r"/(\w+)-sock\b")
 _DENIED = re.compile(r"denied|not permitted|authentication|authoriz|polkit", re.IGNORECASE)
 
 
@@ -63,15 +64,20 @@ def _find_main(listening: set[str], installed: set[str], enabled: set[str]) -> s
     return MODULAR if listening.intersection(_BESIDE_MODULAR) else None
 
 
-def is_denied(said: str) -> bool:
-    """Return whether virsh lacked the permission to connect. The agent, as root, has it."""
-    return _has_no_connection(said) and bool(_DENIED.search(said))
-
-
-def is_down(said: str) -> bool:
-    """Return whether virsh's error shows that the resource agent could not connect either."""
-    return _has_no_connection(said) and not is_denied(said)
-
-
-def _has_no_connection(said: str) -> bool:
+def has_no_connection(said: str) -> bool:
+    """Return whether virsh could not connect, for whatever reason."""
     return "failed to connect to the hypervisor" in said
+
+
+def is_down(said: str, *, is_root: bool) -> bool:
+    """Return whether virsh's error shows that the resource agent could not connect either."""
+    if not has_no_connection(said) or _DENIED.search(said):
+        return False
+    # A daemon answers in the node's language, so an unknown error may be a denial of this login.
+    return is_root or find_closed_socket(said) is not None or "no connection driver" in said
+
+
+def find_closed_socket(said: str) -> str | None:
+    """Return the socket to which virsh, or virtproxyd for it, could not connect."""
+    found = _SOCKET.search(said)
+    return found[1] if found and not _DENIED.search(said) else None

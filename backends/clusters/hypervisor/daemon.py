@@ -5,8 +5,6 @@ A listening socket proves nothing: virtproxyd accepts connections while virtqemu
 
 from __future__ import annotations
 
-import re
-
 from backends.clusters.ssh import Host
 from backends.model import daemons
 from backends.model.distribution import Package, advise_install
@@ -16,10 +14,9 @@ from backends.model.failures import cite
 GET_PERMISSION = "use --sudo, log in as root, or add the login to the group libvirt"
 
 _CONNECT = rf"""{daemons.SCRIPT}
-printf '\0'; LC_ALL=C virsh -q "$@" -c qemu:///system uri 2>&1; echo "$?"
+LC_ALL=C id; printf '\0'; LC_ALL=C virsh -q "$@" -c qemu:///system uri 2>&1; echo "$?"
 """
 _NOT_INSTALLED = "127"
-_NOBODY_LISTENS = re.compile(r"/(\w+)-sock(?:-ro)?': (?:No such file|Connection refused)")
 
 
 class LibvirtDown(VmferryError):
@@ -39,22 +36,22 @@ async def check_daemon(host: Host) -> None:
     Raises `Unreachable` or `TimedOut` if that is not known.
     """
     setup, said = await _connect(host)
-    if daemons.is_down(said):
+    if daemons.is_down(said, is_root="uid=0(" in setup):
         raise _explain(setup, said, host.name)
-    if not daemons.is_denied(said):
+    if not daemons.has_no_connection(said):
         return
     if daemons.MODULAR not in daemons.list_sockets(setup):
         # The denial may be that of virtproxyd. Any login can look behind it read-only.
         setup, said = await _connect(host, "--readonly")
         is_modular = daemons.parse_daemons(setup).main == daemons.MODULAR
-        if is_modular and _find_closed_socket(said) == daemons.MODULAR:
+        if is_modular and daemons.find_closed_socket(said) == daemons.MODULAR:
             raise _explain(setup, said, host.name)
     what = "this login may not open libvirt's socket"
     raise NotPermitted(what, where=host.name, fix=GET_PERMISSION)
 
 
 async def _connect(host: Host, *options: str) -> tuple[str, str]:
-    """Return the output of `daemons.SCRIPT`, and that of virsh. Raises `VirshMissing`."""
+    """Return the output of `daemons.SCRIPT` and id, and that of virsh. Raises `VirshMissing`."""
     answer = await host.run(("sh", "-c", _CONNECT, "sh", *options))
     setup, _, rest = answer.stdout.decode(errors="replace").rpartition("\0")
     said, _, status = rest.strip().rpartition("\n")
@@ -65,13 +62,8 @@ async def _connect(host: Host, *options: str) -> tuple[str, str]:
     return setup, said.strip()
 
 
-def _find_closed_socket(said: str) -> str | None:
-    found = _NOBODY_LISTENS.search(said)
-    return found[1] if found else None
-
-
 def _explain(setup: str, said: str, node: str) -> LibvirtDown:
-    socket, daemon = _find_closed_socket(said), daemons.parse_daemons(setup).main
+    socket, daemon = daemons.find_closed_socket(said), daemons.parse_daemons(setup).main
     if socket == daemons.MODULAR and (daemon is None or "libvirt" in daemons.list_sockets(setup)):
         # Without any socket, virsh only names its built-in default, so the set-up counts for more.
         daemon = daemons.MODULAR

@@ -142,7 +142,21 @@ class Watcher:
         status = self.view.hypervisor
         return status.state is HypervisorState.DOWN and not status.is_late
 
-    async def reconnect(self) -> None:
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the node answers, and the first attempt to reach its libvirt is under way."""
+        return self._host.connected and self.view.hypervisor.since is None
+
+    async def wait_for_result(self) -> None:
+        """Wait for the first attempt to connect, or for a new one if libvirt is stopped."""
+        if not self.is_undecided:
+            await self._reconnect()
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_NODE_WITHIN_S * self._host.pace.factor):
+                await self._has_new_view.wait()
+
+    async def _reconnect(self) -> None:
         """Try a stopped libvirt again now, and wait for the result. A package update stops it for
         less time than the pause between two attempts."""
         with suppress(TimeoutError):
@@ -221,9 +235,7 @@ class Watcher:
         """Watch until cancelled."""
         self._host.start_connecting()
         if self._is_brief:
-            with suppress(VmferryError):  # the usual way says why
-                await self._connect()
-                await self._watch(None)
+            await self._watch_briefly()
         client = await asyncio.to_thread(load_client)
         while True:
             try:
@@ -234,6 +246,16 @@ class Watcher:
             self._backoff.failed(time.monotonic())
             self._wake.clear()
             await self._pause(self._backoff.remaining_s(time.monotonic()))
+
+    async def _watch_briefly(self) -> None:
+        try:
+            await self._connect()
+            await self._watch(None)
+        except VmferryError as error:
+            cause = await self._explained(error)
+            # Say so at once, before the query ends. After other errors the usual way may work.
+            if isinstance(cause, LibvirtDown):
+                self._fail(cause)
 
     async def _connect(self) -> None:
         try:

@@ -206,8 +206,8 @@ class LiveBackend(Backend):
 
     async def wait_for_libvirt(self, nodes: Collection[str | None]) -> Cluster:
         watchers = (watcher for node, watcher in self._watchers.items() if node in nodes)
-        if stopped := [watcher for watcher in watchers if watcher.is_stopped]:
-            await asyncio.gather(*(watcher.reconnect() for watcher in stopped))
+        if due := [each for each in watchers if each.is_stopped or each.is_undecided]:
+            await asyncio.gather(*(watcher.wait_for_result() for watcher in due))
             self._publish()
         return await super().wait_for_libvirt(nodes)
 

@@ -48,7 +48,7 @@ def why_target_is_fenced(
 async def why_probe_fences(backend: Backend, commands: Sequence[Command]) -> str | None:
     """Return why a probe, or a monitor that begins again, would get its node fenced. Raises what
     `Backend.configuration` raises."""
-    cluster = backend.cluster
+    cluster = await backend.wait_for_libvirt({node for _, node in probed_by(commands)})
     for node in cluster.nodes:
         if why_no_libvirt(cluster, node.name) is None:
             continue

@@ -43,6 +43,7 @@ async def watch(tmp_path, monkeypatch):
     [
         ("'/run/libvirt/virtqemud-sock': No such file or directory", "DOWN", "; start virtqemud"),
         ("'/run/libvirt/libvirt-sock': Connection refused", "DOWN", "; start libvirtd"),
+        ("'/run/libvirt/virtqemud-sock' fehlgeschlagen: Datei", "DOWN", "; start virtqemud"),
         ("no connection driver available for qemu:///system", "DOWN", "no connection driver"),
         ("'/run/libvirt/libvirt-sock': Permission denied", "UNKNOWN", "--sudo"),
         ("authentication unavailable: no polkit agent available", "UNKNOWN", "--sudo"),

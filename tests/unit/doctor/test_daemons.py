@@ -4,7 +4,7 @@ import pytest
 
 from backends.doctor.checks.guest.daemons import DAEMONS, judge
 from backends.doctor.probes import DOMAINS
-from backends.model.daemons import Daemons, parse_daemons
+from backends.model.daemons import Daemons, is_down, parse_daemons
 from support.doctor.cases import lines, make
 
 ALL = "libvirtd virtqemud virtproxyd virtstoraged virtnetworkd virtsecretd virtnwfilterd virtlogd"
@@ -55,3 +55,8 @@ def test_stopped_daemon_is_a_fault_only_for_guests_that_need_it(daemon, device):
     assert fault.hinders and fault.affects("web1", "alpha", "bravo")
     assert not fault.affects("web1", "bravo", "alpha")
     assert lines(fault) == [f"systemctl enable --now {daemon}.socket"]
+
+
+def test_translated_error_may_be_a_denial_unless_the_login_is_root():
+    said = "error: failed to connect to the hypervisor\nerror: Authentifizierung fehlgeschlagen"
+    assert is_down(said, is_root=True) and not is_down(said, is_root=False)

@@ -12,6 +12,7 @@ from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
 from backends.domain.model import Domain
+from backends.model.cluster import HypervisorState
 from backends.model.daemons import MODULAR, SCRIPT, parse_daemons
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN
@@ -23,7 +24,14 @@ DAEMONS = Probe("libvirt daemons", SCRIPT, is_quick=True)
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Ask again, since the cluster state has the daemons of up to a minute ago."""
     known = context.cluster.node(node)
-    if known and (known.hypervisor.daemons.main == MODULAR or known.hypervisor.daemons.stopped):
+    if known is None:
+        return
+    daemons = known.hypervisor.daemons
+    is_unknown = known.hypervisor.state is HypervisorState.UNKNOWN
+        known.hypervisor.daemons,
+        known.hypervisor.state is HypervisorState.UNKNOWN,
+    )
+    if daemons.main == MODULAR or daemons.stopped or is_unknown:
         yield DAEMONS
 
 
