@@ -28,9 +28,6 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
         return
     daemons = known.hypervisor.daemons
     is_unknown = known.hypervisor.state is HypervisorState.UNKNOWN
-        known.hypervisor.daemons,
-        known.hypervisor.state is HypervisorState.UNKNOWN,
-    )
     if daemons.main == MODULAR or daemons.stopped or is_unknown:
         yield DAEMONS
 
