@@ -39,7 +39,8 @@ def hardened(lab, node, banner):
 async def test_the_setting_is_named_and_the_advice_works(seeded_lab, doctor, banner_lines):
     lab, banner = seeded_lab, "Nur befugte Benutzer.\n" * banner_lines
     with spare(lab, migration_transport="ssh"), hardened(lab, "bravo", banner):
-        (finding,) = [each for each in wrong(await doctor()) if each.check == "ssh"]
+        finding, *others = [each for each in wrong(await doctor()) if each.check == "ssh"]
+        assert not others, "\n".join(f"{each.node}: {each.seen}" for each in (finding, *others))
         assert "sshd on bravo has `PermitRootLogin no`" in finding.seen
         assert "Permission denied" in finding.seen and "befugte" not in finding.seen
         lab.run("bravo", "sh", "-c", finding.fixes[0].lines[0])
