@@ -1,4 +1,4 @@
-"""Judges incidents that labs have recorded; `make test-incidents` records them again."""
+"""Judges incidents that labs have recorded; VMFERRY_KEEP_INCIDENTS records them again."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from backends.history.displaced import list_displaced
 from backends.history.why.explain import chain_of
 from backends.history.why.text import summary
 from backends.model.explanation import Explanation
+from backends.model.timeline import outages
 from support.history.timeline import build_timeline
 from support.incidents.saved_incident import Kept
 from support.paths import TESTS
@@ -18,7 +19,9 @@ from tui.cli.formats.history import why_document
 SAMPLES = TESTS / "samples/incidents"
 
 
-@pytest.mark.parametrize("sample", sorted(SAMPLES.glob("*/*.tar.xz")), ids=lambda s: s.name)
+@pytest.mark.parametrize(
+    "sample", sorted(SAMPLES.glob("*/*.tar.xz")), ids=lambda s: f"{s.parent.name}/{s.name}"
+)
 def test_cause_object_and_who_are_right(sample: Path) -> None:
     kept = Kept.read(sample)
     chain = chain_of(build_timeline(kept.inputs, kept.fencings), kept.truth.subject)
@@ -32,3 +35,9 @@ def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
     first = kept.inputs[0]
     found = {node: vms for node in first.nodes if (vms := list_displaced(kept.inputs, node, {}))}
     assert found == {kept.fencings[-1].node: (kept.truth.subject,)}
+
+
+@pytest.mark.parametrize("release", ["2.1.2", "2.1.11"])
+def test_a_live_migration_is_no_outage(release: str) -> None:
+    kept = Kept.read(SAMPLES / release / "a_vm_was_moved_live.tar.xz")
+    assert not outages(build_timeline(kept.inputs, kept.fencings))
