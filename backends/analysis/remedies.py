@@ -41,7 +41,8 @@ _REMEDIES = (
         (Topic.LOCKING,),
     ),
     Remedy(
-        r"permission denied \(",
+        # The latter is all that libvirt says of ssh's error after a long banner.
+        r"permission denied \(|cannot recv data.*value too large",
         "check that sshd on {node} admits the other nodes (PermitRootLogin), and has their keys",
         (Topic.TRANSPORT,),
     ),

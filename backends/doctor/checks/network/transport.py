@@ -67,6 +67,7 @@ _SSH_FAILED = 255
 _DENIED = "Permission denied ("
 """The parenthesis has the methods of ssh. Without it, a socket or a file is meant."""
 _WITHOUT_CAUSE = (
+    "Cannot recv data: Value too large for defined data type",  # after a long banner
     "Cannot recv data: Connection reset by peer",
     "End of file while reading data: Input/output error",
 )
