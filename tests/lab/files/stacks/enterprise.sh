@@ -12,7 +12,12 @@ for unit in /etc/lab-sockets/*d.socket; do
 done
 rm /usr/sbin/libvirtd /etc/libvirt/libvirtd.conf
 # The vendors' virsh goes straight to virtqemud. Debian's would prefer virtproxyd.
-printf '%s\n' 'remote_mode = "direct"' 'uri_default = "qemu:///system"' >>/etc/libvirt/libvirt.conf
+# With a fixed mode, it would neither find its driver nor use virt-ssh-helper by itself.
+cat >>/etc/libvirt/libvirt.conf <<X
+remote_mode = "direct"
+remote_proxy = "auto"
+uri_default = "qemu:///system"
+X
 chmod 700 /etc/libvirt
 
 echo 'Nur befugte Benutzer.' >/etc/issue.net
