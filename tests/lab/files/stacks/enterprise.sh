@@ -11,13 +11,6 @@ for unit in /etc/lab-sockets/*d.socket; do
   sed "/^listen_/d; s/libvirtd/$daemon/" /etc/libvirt/libvirtd.conf >"/etc/libvirt/$daemon.conf"
 done
 rm /usr/sbin/libvirtd /etc/libvirt/libvirtd.conf
-# The vendors' virsh goes straight to virtqemud. Debian's would prefer virtproxyd.
-# With a fixed mode, it would neither find its driver nor use virt-ssh-helper by itself.
-cat >>/etc/libvirt/libvirt.conf <<X
-remote_mode = "direct"
-remote_proxy = "auto"
-uri_default = "qemu:///system"
-X
 chmod 700 /etc/libvirt
 
 echo 'Nur befugte Benutzer.' >/etc/issue.net
