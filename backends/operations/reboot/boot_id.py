@@ -34,6 +34,18 @@ async def boot_id(backend: Backend, node: str) -> str | None:
     return output.stdout.strip() or None if output.ok else None
 
 
+async def require_boot_id(backend: Backend, node: str) -> str:
+    """Return the node's boot id. Raises `WorkflowFailed` with the reason if it cannot be read."""
+    facts = await backend.collect(node, [BOOT_ID])
+    output = facts.outputs.get(BOOT_ID.name, ProbeResult())
+    if output.ok and output.stdout.strip():
+        return output.stdout.strip()
+    why = cite(facts.error or output.said) or "no answer in time"
+    raise WorkflowFailed(
+        f"the boot id of {node} cannot be read ({why}), so a reboot could not be proven"
+    )
+
+
 async def boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | None]:
     """Read the boot ids of these nodes at the same time."""
     found = await asyncio.gather(*(boot_id(backend, node) for node in nodes))

@@ -50,7 +50,7 @@ from backends.operations.core.steps import (
 from backends.operations.evacuation.run import Evacuation
 from backends.operations.move.queue import MoveQueue, within
 from backends.operations.reboot.boot_id import (
-    boot_id,
+    require_boot_id,
     require_empty,
     wait_for_new_boot,
 )
@@ -378,11 +378,7 @@ class _Round:
         await wait_until_in_service(backend, node, self._reboot)
         require_as_examined(backend, node, self._reboot, examined)
         await require_empty(backend, node)
-        before = await boot_id(backend, node)
-        if before is None:
-            raise WorkflowFailed(
-                f"the boot id of {node} cannot be read, so a reboot could not be proven"
-            )
+        before = await require_boot_id(backend, node)
         if before == backend.own_boot_id():
             self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node))
         self._note(Mark.REBOOTING, node, before, boot_id=before)
