@@ -91,7 +91,7 @@ class Recorder:
             for n, x in enumerate(self.nodes, 1)
         )
         self.cib = etree.fromstring(
-            '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.7" admin_epoch="0" epoch="1" '
+            '<cib crm_feature_set="3.11.0" validate-with="pacemaker-3.7" admin_epoch="0" epoch="1" '
             'num_updates="0" have-quorum="1" update-user="root" update-client="cibadmin" '
             'update-origin="alpha"><configuration><crm_config>'
             f"{nvpairs('cluster_property_set', 'cib-bootstrap-options', settings)}</crm_config>"
