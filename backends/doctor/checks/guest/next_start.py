@@ -31,7 +31,8 @@ _LIST_LACKS = r"""
 ask() { virsh -q -c qemu:///system "$@" 2>&1; }
 lacks() {
   case $1 in
-    file) [ ! -e "$2" ] && case $(ls -dL -- "$2" 2>&1) in *"No such file"*) return ;; esac ;;
+    file) ! stat -L -c %F -- "$2" >/dev/null 2>&1 &&
+      case $(ls -dL -- "$2" 2>&1) in *"No such file"*) return ;; esac ;;
     link) [ -e "/sys/class/net/$2" ] || ip link show dev "$2" >/dev/null 2>&1 || return 0 ;;
     network) ask net-info --network "$2" | grep -qE '^Active: +no|Network not found' && return ;;
     volume) ask vol-path --pool "${2%%/*}" --vol "${2#*/}" |
