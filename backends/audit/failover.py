@@ -38,7 +38,13 @@ def with_findings(cluster: Cluster, audit: Audit, report: Report | None) -> Audi
             doubts.append(text)
     caveats += (each.doubt for each in report.servers if each.doubt and each.may_be_degraded)
     doubts += _doubt_servers(losses, report.servers)
-    return replace(audit, reports=losses, caveats=(*dict.fromkeys(caveats),), doubts=(*doubts,))
+    return replace(
+        audit,
+        reports=losses,
+        caveats=(*dict.fromkeys(caveats),),
+        doubts=tuple(doubts),
+        is_storage_known=not any(each.doubt for each in report.servers),
+    )
 
 
 def _warn_of_leases(audit: Audit, report: Report) -> Iterator[str]:

@@ -37,8 +37,17 @@ def summary(audit: Audit, now: float) -> str:
         loss = f"{first.vm} would lose {all_of(first.loses)}{more}"
         return f"would restart the VMs of a lost node, but {loss}"
     if not fatal:
-        return f"can lose any node{'' if audit.is_memory_known else ', if there is enough memory'}"
+        return f"can lose any node{_describe_conditions(audit)}"
     return with_label(f"cannot lose {_listed(fatal)}", _worst(fatal[0], now))
+
+
+def _describe_conditions(audit: Audit) -> str:
+    conditions = []
+    if not audit.is_memory_known:
+        conditions.append("there is enough memory")
+    if not audit.is_storage_known:
+        conditions.append("the storage can spare it")
+    return f", if {all_of(conditions)}" if conditions else ""
 
 
 def why_no_failover(audit: Audit, now: float) -> str | None:

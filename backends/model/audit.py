@@ -182,6 +182,8 @@ class Audit:
     reports: tuple[LossReport, ...]
     doubts: tuple[str, ...] = ()
     is_memory_known: bool = True
+    is_storage_known: bool = True
+    """Whether the storage that the nodes serve has told which of them it can spare."""
     may_expire: bool = False
     """Whether it can change while the CIB does not: by a rule with dates, or a quorum device."""
     caveats: tuple[str, ...] = ()

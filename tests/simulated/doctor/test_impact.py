@@ -106,7 +106,7 @@ def test_a_loss_has_to_be_named():
     ("daemon", "answers", "verdict"),
     [
         ("ceph-osd", osd_answers("healthy"), "can lose any"),
-        ("ceph-osd", osd_answers("no-keyring"), "can lose any"),
+        ("ceph-osd", osd_answers("no-keyring"), "can lose any node, if the storage can spare it"),
         ("ceph-osd", osd_answers("osd-down"), "cannot lose bravo"),
         ("ceph-osd", osd_answers("healthy", health="osd-down"), "would restart"),
         ("ceph-osd", {"ceph osd": (), "ceph health": ()}, "would restart"),
