@@ -146,6 +146,9 @@ class Lab:
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda node: node.power_on(self.network), members))
             set_up(self.stacks, members)
+            list(pool.map(lambda node: node.start_daemons("sshd libvirtd corosync"), members))
+            # Two nodes with Pacemaker would fence a third whose corosync joins late.
+            wait(self._has_all_members, PATIENCE_S, "all nodes in corosync", every_s=0.1)
             list(pool.map(Node.start_daemons, members))
         wait(self.cluster.is_online, PATIENCE_S, "all nodes online with a DC")
         wait(self._all_started, PATIENCE_S, "every VM Started")
@@ -362,6 +365,10 @@ class Lab:
             raise LabError(
                 f"{error}\nlooked into: {inquest.hold(self, error.vm, str(error))}"
             ) from error
+
+    def _has_all_members(self) -> bool:
+        members = self.run(self.nodes[0], "corosync-cmapctl", "runtime.members", check=False)
+        return members.count("= joined") == len(self.nodes)
 
     def _all_started(self) -> bool:
         return len(self.cluster.placement()) == len(self.vms)

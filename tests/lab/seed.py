@@ -11,7 +11,7 @@ from pathlib import Path
 from lab import cache, cib, enterprise, files, pacemaker
 from lab.network import OPERATOR, address
 from lab.releases import Root
-from lab.stacks import list_vms, twin
+from lab.stacks import STACKS, list_vms, twin
 from lab.system import write
 
 # Directories in which nothing of the host's own may show.
@@ -135,7 +135,7 @@ def _cluster(upper: Path, nodes: Sequence[str], root: Root, stacks: Sequence[str
         for number, node in enumerate(nodes, 1)
     )
     two_node = int(len(nodes) == 2)
-    token_ms = BUSY_TOKEN_MS if stacks else TOKEN_MS
+    token_ms = BUSY_TOKEN_MS if STACKS.keys() & stacks else TOKEN_MS
     corosync = files.fill("corosync.conf", nodelist=members, two_node=two_node, token_ms=token_ms)
     write(upper / "etc/corosync/corosync.conf", corosync)
     for tool in ("usr/sbin/fence_lab", "usr/sbin/reboot", "usr/local/bin/findmnt"):
