@@ -86,7 +86,10 @@ def test_a_node_lacks_only_what_it_does_not_have():
     (reading,) = stored.file_probes(["/vm/web1.xml"])
     content = f"\n#file /vm/web1.xml\n{XML.replace('</devices>', devices)}"
     (probe,) = next_start.lack_probes(make({"alpha": {reading.name: content}}), "alpha")
-    assert run(probe.script.replace("qemu:///system", "test:///default")).stdout.splitlines() == [
+    script = probe.script.replace("qemu:///system", "test:///default")
+    in_german = 'virsh() { command virsh "$@" 2>&1 | sed "s/not found/nicht gefunden/"; }\n'
+    assert run(in_german + script).stdout == run(script).stdout
+    assert run(script).stdout.splitlines() == [
         "file /vm/büro.img",
         "link no-bridge",
         "network o'neil; a",

@@ -29,14 +29,17 @@ _CHECK = "running guest"
 _LACKS = "lacks for a start"
 _LIST_LACKS = r"""
 ask() { virsh -q -c qemu:///system "$@" 2>&1; }
+says() { answer=$(cat); case $answer in *"access denied"*) return 1 ;; esac
+  printf '%s\n' "$answer" | grep -qE "$1"; }
 lacks() {
   case $1 in
     file) ! stat -L -c %F -- "$2" >/dev/null 2>&1 &&
       case $(ls -dL -- "$2" 2>&1) in *"No such file"*) return ;; esac ;;
     link) [ -e "/sys/class/net/$2" ] || ip link show dev "$2" >/dev/null 2>&1 || return 0 ;;
-    network) ask net-info --network "$2" | grep -qE '^Active: +no|Network not found' && return ;;
+    network) ask net-info --network "$2" |
+      says '^Active: +no|failed to get network|Network not found' && return ;;
     volume) ask vol-path --pool "${2%%/*}" --vol "${2#*/}" |
-      grep -qE 'Storage (pool|volume) not found|is not active' && return ;;
+      says 'failed to get (pool|vol)|Storage (pool|volume) not found|is not active' && return ;;
     machine) ask domcapabilities --machine "${2%% *}" --emulatorbin "${2#* }" |
       grep -q 'machine .* is not supported' && return ;;
   esac
@@ -46,7 +49,8 @@ for need; do
   if lacks "${need%% *}" "${need#* }"; then printf '%s\n' "$need"; fi
 done
 """
-"""Prints only what is seen to be missing, not what this login may not see."""
+"""Prints only what is seen to be missing, not what this login may not see. virsh's own
+lines are in English, but the daemon's are in the node's language."""
 
 
 class _Need(Struct, frozen=True):

@@ -80,7 +80,8 @@ def _fault(output: ProbeResult, secret: str) -> str | None:
     uuid = _uuid(output, secret)
     if uuid is None:
         return f"libvirt has no secret {secret}"
-    if f"'{uuid}' does not have a value" in output.stderr:
+    # The daemon's errors are in the node's language. That for a private secret names no UUID.
+    if uuid in output.stderr and uuid not in _parse_digests(output):
         return f"the secret {secret} has no value"
     return None
 

@@ -206,7 +206,14 @@ def _locate(context: CheckContext, node: str, pool: str, volume: str) -> Locatio
     answer = context.parse_once(_parse, output.stdout).get(volume) if output.ok else None
     if answer and not answer.startswith("error:"):
         return Location(answer if answer.startswith("/") else None, True, server=server)
-    return Location(expected, False) if "volume not found" in (answer or "") else Location()
+    return Location(expected, False) if _is_not_found(answer or "") else Location()
+
+
+def _is_not_found(error: str) -> bool:
+    """Go by virsh's own line too, since the daemon's is in the node's language."""
+    if "access denied" in error:
+        return False
+    return "volume not found" in error or "failed to get vol" in error
 
 
 def _parse(text: str) -> dict[str, str]:

@@ -34,6 +34,15 @@ def test_a_secret_that_is_missing_or_empty_fails_migrations_to_that_node(device,
     assert all("ssh -n alpha" in line and UUID in line for line in finding.fixes[0].lines)
 
 
+@pytest.mark.parametrize(
+    ("error", "states"),
+    [(f"Secret '{UUID}' hat keinen Wert", [State.WRONG]), ("Secret ist privat", [])],
+)
+def test_an_empty_secret_is_recognized_in_any_language(error, states):
+    found = problems("luks", ProbeResult(0, LISTED, f"error: {error}\n"))
+    assert [each.state for each in found] == states
+
+
 def test_no_answer_is_not_a_missing_secret():
     assert [each.state for each in problems("luks", ProbeResult())] == [State.UNKNOWN]
 

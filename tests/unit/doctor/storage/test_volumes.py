@@ -13,7 +13,7 @@ from support.storage.cases import bad, block, context, disk, place, places
 VOLUME = "<disk type='volume'><source pool='vms' volume='web'/><target dev='vda'/></disk>"
 LOCAL = ("/dev/vda1", "ext4", "/")
 STARTS = {"start_resources": "true"}
-UNLISTED = "\0web\0error: failed to get vol 'web'\nerror: Storage volume not found: no storage vol"
+UNLISTED = "\0web\0error: failed to get vol 'web'\nerror: Speicherdatenträger nicht gefunden"
 
 
 def pool(node, *, active=True, listed=True, directory="/srv", server=None, **found):
