@@ -9,6 +9,7 @@ import pytest
 
 from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import RestartWatch
+from backends.clusters.hypervisor.connection import LibvirtConnection
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import VMState
 from lab import Lab
@@ -19,8 +20,15 @@ from support.waiting import until
 pytestmark = [pytest.mark.lab, pytest.mark.incident]
 
 
-async def test_a_reset_and_a_pause_are_told_once(settled_lab: Lab) -> None:
+async def test_a_reset_and_a_pause_are_told_once(settled_lab: Lab, monkeypatch) -> None:
     lab, events = settled_lab, list[Event]()
+    listen, listening = LibvirtConnection.listen, []
+
+    async def listen_and_note(connection) -> None:
+        await listen(connection)
+        listening.append(connection)
+
+    monkeypatch.setattr(LibvirtConnection, "listen", listen_and_note)
 
     async def follow() -> None:
         watch, before = RestartWatch(), None
@@ -40,6 +48,7 @@ async def test_a_reset_and_a_pause_are_told_once(settled_lab: Lab) -> None:
         following = asyncio.create_task(follow())
         await backend.wait_for_answer()
         await until(lambda: backend.cluster.vm("web1").cpu_percent is not None, "libvirt answers")
+        await until(lambda: len(listening) >= len(lab.nodes), "libvirt's events are subscribed")
         await is_told("reset")
         await asyncio.to_thread(lab.wait_guest, "web1", boots=boots + 1)
         await asyncio.to_thread(lab.run, "alpha", "virsh", "suspend", "web1")
