@@ -128,7 +128,7 @@ async def test_a_libvirtd_that_does_not_listen(
 async def test_a_node_name_that_leads_to_loopback(seeded_lab: Lab, doctor: Doctor) -> None:
     with changed_file(seeded_lab, "alpha", "/etc/hosts", "10.77.0.12 bravo", "127.0.0.1 bravo"):
         report = await doctor()
-        with pytest.raises(LabError, match="same host|denselben Host"):
+        with pytest.raises(LabError, match=r"same host|denselben Host"):
             migrate(seeded_lab, "web1", "alpha", "qemu+tcp://bravo/system")
     assert places(wrong(report), "node names") == {("alpha", None)}
     found = next(each for each in wrong(report) if each.check == "node names")
@@ -183,7 +183,7 @@ async def test_a_snapshot_and_a_backup_keep_a_guest_where_it_is(seeded_lab: Lab)
     targets = {"web1": "bravo", "web2": "charlie"}
     async with LiveBackend(["charlie"], login, read_only=True) as backend:
         found = (await check_migrations(backend, targets)).harmful.findings
-        with pytest.raises(LabError, match="domain with 1 snapshots|Domain mit 1 Snapshots"):
+        with pytest.raises(LabError, match=r"domain with 1 snapshots|Domain mit 1 Snapshots"):
             migrate(seeded_lab, "web1", "alpha", "qemu+tcp://bravo/system")
         seeded_lab.run("alpha", "virsh", "domjobabort", "web2")
         merge = ("blockcommit", "web1", "vda", "--active", "--pivot", "--wait")
@@ -211,7 +211,7 @@ async def test_two_nodes_with_one_host_uuid(seeded_lab: Lab, doctor: Doctor) -> 
     )
     with libvirtd(seeded_lab, "bravo", old=bravo, new=alpha):
         report = await doctor()
-        with pytest.raises(LabError, match="same host|denselben Host"):
+        with pytest.raises(LabError, match=r"same host|denselben Host"):
             migrate(seeded_lab, "web1", "alpha", "qemu+tcp://bravo/system")
     assert places(wrong(report), "host UUID") == {("alpha", None), ("bravo", None)}
     assert len(wrong(report)) == 2

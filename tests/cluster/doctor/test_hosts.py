@@ -45,7 +45,7 @@ async def test_a_definition_of_another_domain_in_its_place(seeded_lab: Lab, doct
     seeded_lab.run("bravo", *virsh, "define", "/dev/stdin", stdin=other)
     try:
         report = await doctor()
-        with pytest.raises(LabError, match="already|bereits"):
+        with pytest.raises(LabError, match=r"already|bereits"):
             migrate(seeded_lab, "web1", "alpha", "bravo")
     finally:
         seeded_lab.run("bravo", *virsh, "undefine", "web1")
