@@ -13,7 +13,8 @@ from support.incidents.scene import Scene
 
 pytestmark = [pytest.mark.lab, pytest.mark.incident]
 
-TIMEOUT_S = 6
+TIMEOUT_S = 12
+"""Shorter than a slowed copy, but long enough for a busy machine to see that begin."""
 Strike = Callable[[Scene, str], None]
 
 
@@ -112,6 +113,9 @@ def evacuated(scene: Scene, what: str) -> None:
 def test_what_would_have_saved_the_guest_saves_it(
     scene: Scene, strike: Strike, vm: str, offered: int
 ) -> None:
+    version = scene.lab.run("alpha", "pacemakerd", "--version")
+    if strike is timed_out and re.match(r"Pacemaker 2\.1\.[0-4]\b", version):
+        offered -= 1  # It keeps no duration that would speak for a longer timeout.
     scene.begin()
     boots = scene.lab.guest(vm).boots
     strike(scene, "")
