@@ -133,9 +133,12 @@ async def test_the_commands_are_recorded(stage: Stage) -> None:
     sent = stage.backend.commands.sent
     assert [entry.number for entry in sent] == sorted({entry.number for entry in sent})
     refused, done = (entry for entry in sent if entry.writes)
-    assert refused.command == f"crm_resource --move --resource no-such-vm --node {node}"
+    assert (
+        refused.command.removeprefix("sudo -n -- ")
+        == f"crm_resource --move --resource no-such-vm --node {node}"
+    )
     assert refused.exit_status == 105
-    assert done.command == f"crm_standby --node {node} --update off"
+    assert done.command.removeprefix("sudo -n -- ") == f"crm_standby --node {node} --update off"
     assert done.exit_status == 0
     for entry in (refused, done):
         assert entry.node in {known.name for known in stage.cluster.nodes}
