@@ -127,7 +127,7 @@ async def test_another_lock_manager_without_its_daemon_is_found_and_keeps_the_vm
         assert keeping.affects("web2", "alpha", "charlie")
 
         before = lab.guest("web2")
-        with pytest.raises(LabError, match="Lock Driver error"):
+        with pytest.raises(LabError, match=r"Lock Driver (error|Fehler)"):
             migrate(lab, "web2", "alpha", "charlie")
         assert lab.wait_guest("web2", after_ticks=before.ticks).boot_id == before.boot_id
     finally:

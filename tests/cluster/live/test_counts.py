@@ -15,8 +15,20 @@ WITH_TIME = ("libvirt", "state", "memory", "sign of life")
 WHEN_LATE = ("true", "kill -s")
 """These follow an answer that is late, as that of a new libvirtd or a busy machine is."""
 ALWAYS = Counter({"login": 3, "members": 1, "probes": 1})
+WHEN_HARDENED = Counter({"login": 3, "sudo -n": 6, "sh -c": 8})
+"""A second connection to each node for MaxSessions, finding and starting its relay to libvirt, and
+asking sudo what it allows."""
 PROCESSES_PER_S = 15
 """Pacemaker's monitors and vmferry's samples go on while a busy machine takes longer."""
+
+
+def base_cost(lab):
+    return ALWAYS + WHEN_HARDENED if lab.is_enterprise else ALWAYS
+
+
+def process_limit(lab, usual):
+    """On enterprise nodes sudo precedes each command, and idle daemons start with their threads."""
+    return 2 * usual if lab.is_enterprise else usual
 
 
 def count(lab, command, state):
@@ -43,10 +55,11 @@ def test_a_query_asks_no_more_than_it_has_to(
     settled_lab, tmp_path, command, most, most_processes, usual_s
 ):
     """The nodes count Pacemaker's monitors too, which come in bursts: the least count decides."""
+    most_processes = process_limit(settled_lab, most_processes)
     excess = []
     while len(excess) < 4 and min(excess, default=1) > 0:
         commands, processes, took_s = count(settled_lab, command, tmp_path)
-        assert ALWAYS <= commands <= ALWAYS + most
+        assert ALWAYS <= commands <= base_cost(settled_lab) + most
         excess.append(processes - most_processes - PROCESSES_PER_S * max(0, took_s - usual_s))
     assert min(excess) <= 0
 
@@ -54,6 +67,8 @@ def test_a_query_asks_no_more_than_it_has_to(
 def test_a_move_asks_no_more_than_it_has_to(settled_lab, tmp_path):
     commands, processes, took_s = count(settled_lab, "migrate web2 bravo --yes", tmp_path)
     assert (
-        ALWAYS + Counter(patch=2) <= commands <= ALWAYS + Counter(probes=10, scheduler=7, patch=2)
+        ALWAYS + Counter(patch=2)
+        <= commands
+        <= base_cost(settled_lab) + Counter(probes=10, scheduler=7, patch=2)
     )
-    assert processes <= 900 + PROCESSES_PER_S * max(0, took_s - 9)
+    assert processes <= process_limit(settled_lab, 900) + PROCESSES_PER_S * max(0, took_s - 9)
