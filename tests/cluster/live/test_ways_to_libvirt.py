@@ -84,6 +84,8 @@ async def test_a_login_without_the_right_needs_sudo(
             async with libvirt_socket(host) as path:
                 assert path.exists()
             settled_lab.stop_libvirtd("alpha")
+            if settled_lab.is_enterprise:  # With any socket, it is the watcher that finds out.
+                settled_lab.stop_daemon("alpha", "virtproxyd")
             try:
                 with pytest.raises(LibvirtDown):
                     async with libvirt_socket(host):
