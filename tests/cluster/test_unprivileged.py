@@ -20,7 +20,6 @@ from support.waiting import PATIENCE_S
 
 __all__ = ["aftermath", "operator"]
 pytestmark = pytest.mark.long
-SOCKET = "/run/libvirt/libvirt-sock"
 MAY_MOVE = """<configuration><acls>
 <acl_role id="mover">
 <acl_permission id="reads" kind="read" xpath="/cib"/>
@@ -28,6 +27,12 @@ MAY_MOVE = """<configuration><acls>
 </acl_role>
 <acl_target id="guest"><role id="mover"/></acl_target>
 </acls></configuration>"""
+
+
+def open_libvirt(lab, node, group):
+    """Let this group use the sockets of libvirtd, or of the modular daemons."""
+    sockets = "find /run/libvirt -maxdepth 1 -name '*-sock' ! -name '*-admin-*' ! -name 'virtlo*'"
+    lab.run(node, "sh", "-ec", f"set -- $({sockets}); chgrp {group} $@; chmod g+rw $@")
 
 
 def bring_python(node):
@@ -42,12 +47,12 @@ def bring_python(node):
 @pytest.fixture
 def vmferry(settled_lab):
     settled_lab.run("alpha", "useradd", "--create-home", "--groups", "haclient,libvirt", "member")
-    settled_lab.run("alpha", "chgrp", "libvirt", SOCKET)
+    open_libvirt(settled_lab, "alpha", "libvirt")
     config = "mkdir ~/.ssh; echo StrictHostKeyChecking accept-new >~/.ssh/config"
     login = ("setpriv", "--reuid=member", "--regid=member", "--init-groups", "--reset-env")
     settled_lab.run("alpha", *login, "sh", "-c", config)
     yield [*login, *bring_python(settled_lab.members["alpha"]), "-m", "vmferry"]
-    settled_lab.run("alpha", "chgrp", "root", SOCKET)
+    open_libvirt(settled_lab, "alpha", "root")
     settled_lab.run("alpha", "userdel", "--force", "--remove", "member")
 
 
@@ -56,10 +61,10 @@ def member(settled_lab):
     """The options for a login that is in the groups haclient and libvirt."""
     for node in settled_lab.nodes:
         settled_lab.run(node, "usermod", "--groups", "haclient,libvirt", "guest")
-        settled_lab.run(node, "chgrp", "libvirt", SOCKET)
+        open_libvirt(settled_lab, node, "libvirt")
     yield "--user", "guest"
     for node in settled_lab.nodes:
-        settled_lab.run(node, "chgrp", "root", SOCKET)
+        open_libvirt(settled_lab, node, "root")
         settled_lab.run(node, "usermod", "--groups", "", "guest")
 
 

@@ -76,8 +76,9 @@ def found(backend: Backend, vm: str) -> VM:
 
 
 def written(backend: Backend) -> list[str]:
-    """The commands that changed the cluster."""
-    return [sent.command for sent in backend.commands.sent if sent.writes]
+    """The commands that changed the cluster, without sudo."""
+    writes = (sent for sent in backend.commands.sent if sent.writes)
+    return [sent.command.removeprefix("sudo -n -- ") for sent in writes]
 
 
 def written_as_planned(backend: Backend) -> list[str]:

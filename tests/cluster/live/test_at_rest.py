@@ -11,7 +11,7 @@ pytestmark = pytest.mark.lab
 
 FOR_S = 12
 COUNTED = f"""
-tools=$(mktemp -d)
+tools=$(mktemp -d -p /var/tmp)
 printf '#!/bin/sh\\necho asked >>%s/asked\\nexec %s "$@"\\n' "$tools" "$(command -v cibadmin)" \\
   >"$tools/cibadmin"
 chmod +x "$tools/cibadmin"

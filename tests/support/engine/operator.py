@@ -75,6 +75,8 @@ class Operator:
         """The command is killed if it outlives the block. A failed test shows what it printed."""
         self.home.mkdir(exist_ok=True)
         login = (*self.lab.login_options, *(f"--host={n}" for n in self.lab.nodes))
+        if "--user" in words:  # Only the lab's own operator may sudo.
+            login = tuple(word for word in login if word != "--sudo")
         argv = [str(PROGRAM), *words, *login]
         if on_terminal:
             command = f"TERM=dumb exec {shlex.join(argv)}"
