@@ -230,6 +230,9 @@ def without_needs(lab: Lab, node: str) -> Iterator[dict[str, str]]:
         for directory in hidden.values():
             lab.run(node, "mount", "-t", "tmpfs", "empty", directory)
             undo.callback(lab.run, node, "umount", directory)
+        # A modular daemon without a client would end, and start the pool again when it returns.
+        client = "virsh 'pool-list; net-list; event --all --loop' >/dev/null 2>&1 & echo $!"
+        undo.callback(lab.run, node, "kill", lab.run(node, "sh", "-c", client).strip())
         for kind, name in (("pool", POOL), ("net", NETWORK)):
             lab.run(node, "virsh", f"{kind}-destroy", name)
             undo.callback(lab.run, node, "virsh", f"{kind}-start", name)

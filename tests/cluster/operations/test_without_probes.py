@@ -41,7 +41,8 @@ async def test_a_move_arrives_and_an_abort_is_refused_before_anything_is_touched
                 with pytest.raises(Refused, match="enable-startup-probes is false"):
                     await rescue(backend, "web1", RescueMode.ABORT, journal)
             await task
-        assert not any("maintenance" in sent.command for sent in backend.commands.sent)
+        writes = [sent.command for sent in backend.commands.sent if sent.writes]
+        assert not any("maintenance" in command for command in writes)
         await until(lambda: found(backend, "web1").node == "alpha", "it back")
     assert not list(journal.interrupted())
     aftermath.check()
