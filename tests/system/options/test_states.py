@@ -84,7 +84,12 @@ class WithDisks(RecordedCluster):
         xml = "<domain><devices><disk><source file='/srv/{}/disk'/></disk></devices></domain>"
         names = {p.name: p.script.split()[-1] for p in probes if "dumpxml" in p.script}
         described = {probe: name for probe, name in names.items() if name != "silent"}
-        return Facts(node, {p: ProbeResult(0, xml.format(n)) for p, n in described.items()})
+        answers = {p: ProbeResult(0, xml.format(n)) for p, n in described.items()}
+        for probe in probes:
+            if probe.name == "real paths":  # None of them is a link.
+                paths = probe.script.partition(" -- ")[2].split()
+                answers[probe.name] = ProbeResult(0, "\n".join(paths))
+        return Facts(node, answers)
 
 
 async def predict(tools: Tools, data: bytes, kind: ChangeKind, name: str) -> PredictedChange:
