@@ -7,7 +7,7 @@ import os
 import sys
 from pathlib import Path
 
-from lab import cache, keeper, releases, stacks
+from lab import cache, fleet, keeper, releases, stacks
 from lab.lab import Lab, base_directory
 from lab.status import report
 from lab.system import ENVIRONMENT, LabError
@@ -27,8 +27,13 @@ def main() -> int:
 def _do(arguments: argparse.Namespace) -> None:
     match arguments.command:
         case "up":
+            vms = fleet.FLEETS[arguments.fleet](arguments.guests) if arguments.fleet else ()
             lab = Lab.up(
-                arguments.nodes, arguments.base, release=arguments.release, stacks=arguments.profile
+                arguments.nodes,
+                arguments.base,
+                release=arguments.release,
+                stacks=arguments.profile,
+                fleet=vms,
             )
             print(
                 f"up: {' '.join(lab.nodes)}\nssh -F {lab.ssh_config} alpha (in the lab's network)"
@@ -94,6 +99,8 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", required=True)
     up = commands.add_parser("up", help="bring a lab up")
     up.add_argument("nodes", type=int, nargs="?", default=3, help="2 to 5 (default: 3)")
+    up.add_argument("--fleet", choices=fleet.FLEETS, help="many guests, instead of the usual five")
+    up.add_argument("--guests", type=int, default=fleet.COUNT, help="the size of that fleet")
     commands.add_parser("down", help="take it down")
     commands.add_parser("status", help="nodes, memory, CPU, VMs")
     commands.add_parser("reset", help="back to the seeded state")

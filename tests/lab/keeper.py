@@ -6,12 +6,17 @@ from __future__ import annotations
 import os
 import sys
 import time
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from threading import Thread
 
-from lab import bmc, network
+from lab import bmc, meminfo, network
+from lab.cache import NODE_NAMES
+from lab.cib import VM
+from lab.fleet import read_fleet
 from lab.node import Node
-from lab.system import ENVIRONMENT, spawn, wait, write
+from lab.system import ENVIRONMENT, LabError, spawn, wait, write
 from support.waiting import PATIENCE_S
 
 PACKAGE_PARENT = Path(__file__).resolve().parents[1]
@@ -33,6 +38,8 @@ def keep(base: Path, owner: int) -> bool:
     owner_start = _start_time(owner)
     network.build()
     bmc.start(base)
+    if fleet := read_fleet(base):
+        Thread(target=_follow_memory, args=(base, fleet), daemon=True).start()
     write(base / "keeper.pid", f"{os.getpid()}\n")
     while os.path.ismount(base):
         if owner and _start_time(owner) != owner_start:
@@ -46,6 +53,14 @@ def keep(base: Path, owner: int) -> bool:
             Thread(target=_restart, args=(Node(request.stem, base),), daemon=True).start()
         time.sleep(0.1)
     return False
+
+
+def _follow_memory(base: Path, fleet: Sequence[VM]) -> None:
+    while True:
+        for name in NODE_NAMES:
+            with suppress(LabError, OSError):  # The node has no power, or is booting.
+                meminfo.update(Node(name, base).root, fleet)
+        time.sleep(0.25)
 
 
 def _restart(node: Node) -> None:

@@ -13,8 +13,10 @@ from typing import Self
 from xml.etree.ElementTree import Element
 
 from lab import bmc, cache, enterprise, inquest, keeper, network, pace, releases, reset, seed
+from lab.cib import VM
 from lab.cluster import Cluster
 from lab.consoles import Consoles, Silent
+from lab.fleet import read_fleet, store_fleet
 from lab.guest import Guest
 from lab.node import Node
 from lab.profiles import Profile
@@ -35,12 +37,18 @@ class Lab:
     """A running lab. Usable as a context manager that takes it down."""
 
     def __init__(
-        self, base: Path, nodes: tuple[str, ...], of: Sequence[str] = (), stacks: Sequence[str] = ()
+        self,
+        base: Path,
+        nodes: tuple[str, ...],
+        of: Sequence[str] = (),
+        stacks: Sequence[str] = (),
+        fleet: Sequence[VM] = (),
     ) -> None:
         self.base = base
         self.nodes = nodes
         self.stacks = tuple(stacks)
-        self.vms = list_vms(stacks)
+        self.fleet = tuple(fleet)
+        self.vms = self.fleet or list_vms(stacks)
         self.releases = dict(zip(nodes, of, strict=False))
         self.network = network.Network(base)
         self.members = {name: Node(name, base) for name in nodes}
@@ -57,12 +65,13 @@ class Lab:
         owner: int | None = None,
         release: str | None = None,
         stacks: Sequence[str] = (),
+        fleet: Sequence[VM] = (),
     ) -> Self:
         """Bring up a lab: all nodes online, every VM Started (its guest boots for 12 s more).
 
         With an `owner` (a process id) the lab goes down when that process ends. `release`: of all
         nodes, or of each ("bookworm,trixie,trixie"); see `releases.of_nodes`.
-        `stacks`: see `lab.stacks`.
+        `stacks`: see `lab.stacks`. `fleet`: guests of `lab.fleet`, instead of the usual ones.
         Raises LabError where a lab is up already or does not come up.
         """
         if os.geteuid():
@@ -75,7 +84,7 @@ class Lab:
             raise LabError("a lab with a profile has nodes of this machine's own release")
         if STACKS.keys() & stacks and nodes != len(NODES):
             raise LabError("a lab with a stack has three nodes")
-        lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of, stacks)
+        lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of, stacks, fleet)
         if lab.network.keeper_pid:
             raise LabError(f"a lab is up already in {lab.base}")
         lab.down()
@@ -89,6 +98,7 @@ class Lab:
             write(lab.base / "nodes.txt", "".join(lines))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
             write(lab.ssh_config, seed.ssh_config(lab.nodes, lab.known_hosts, lab.user))
+            store_fleet(lab.base, fleet)
             for name in stacks:
                 write(lab.base / "stacks" / name, "")
             if "ipmi" in stacks:
@@ -109,7 +119,8 @@ class Lab:
         except FileNotFoundError:
             raise LabError(f"no lab is up in {directory}") from None
         nodes, of = zip(*(line.split() for line in lines), strict=True)
-        return cls(directory, nodes, of, sorted(each.name for each in directory.glob("stacks/*")))
+        stacks = sorted(each.name for each in directory.glob("stacks/*"))
+        return cls(directory, nodes, of, stacks, read_fleet(directory))
 
     def __enter__(self) -> Self:
         return self
@@ -138,13 +149,15 @@ class Lab:
     def rebuild(self) -> None:
         """Give every node a new disk and the cluster its seed; the operator's network stays."""
         self._power_off()
-        seed.fill_storage(self.base / "shared", self.nodes, self.stacks)
+        seed.fill_storage(self.base / "shared", self.nodes, self.stacks, self.vms)
         roots = releases.prepare(tuple(self.releases.values()))
         for name, node in self.members.items():
-            node.format(self.nodes, roots[self.releases[name]], self.stacks)
+            node.format(self.nodes, roots[self.releases[name]], self.stacks, self.fleet)
         members = tuple(self.members.values())
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda node: node.power_on(self.network), members))
+            if self.fleet:
+                list(pool.map(lambda node: node.start_daemons("hooks"), members))
             set_up(self.stacks, members)
             list(pool.map(lambda node: node.start_daemons("sshd libvirtd corosync"), members))
             # Two nodes with Pacemaker would fence a third whose corosync joins late.

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab import cache, enterprise, files, seed
+from lab.cib import VM
 from lab.network import Network
 from lab.releases import Root
 from lab.system import LabError, call, command_line, read_pid, spawn, wait
@@ -57,13 +58,15 @@ class Node:
         """Whether the node has libvirt's modular daemons instead of libvirtd."""
         return Path(f"{self.root}{enterprise.ENABLED_SOCKETS}").is_dir()
 
-    def format(self, nodes: Sequence[str], root: Root, stacks: Sequence[str]) -> None:
+    def format(
+        self, nodes: Sequence[str], root: Root, stacks: Sequence[str], fleet: Sequence[VM]
+    ) -> None:
         """Give the node a new disk."""
         shutil.rmtree(self.directory, ignore_errors=True)
         for part in ("upper", "work", "root"):
             (self.directory / part).mkdir(parents=True)
         (self.directory / "lower").symlink_to(root.directory)
-        seed.fill_upper(self.directory / "upper", self.name, nodes, root, stacks)
+        seed.fill_upper(self.directory / "upper", self.name, nodes, root, stacks, fleet)
 
     def boot(self, network: Network) -> None:
         """Switch the power on and start the daemons; the cluster takes some seconds more."""

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cache, cib, enterprise, files, pacemaker
+from lab import cache, cib, enterprise, files, meminfo, pacemaker
 from lab.network import OPERATOR, address
 from lab.releases import Root
 from lab.stacks import STACKS, list_vms, twin
@@ -31,7 +31,7 @@ OPAQUE = (
 )
 TOKEN_MS = 1500
 BUSY_TOKEN_MS = 6000
-"""Ceph and Gluster keep a small machine too busy for the usual token."""
+"""Ceph, Gluster and a fleet keep a small machine too busy for the usual token."""
 DISK_BYTES = 1 << 20
 # Logins beside root: `ops` may sudo without a password, `guest` may nothing.
 USERS = {"ops": 7001, "guest": 7002}
@@ -58,7 +58,12 @@ def ssh_config(nodes: Sequence[str], known: Path, user: str = "root") -> str:
 
 
 def fill_upper(
-    upper: Path, node: str, nodes: Sequence[str], root: Root, stacks: Sequence[str]
+    upper: Path,
+    node: str,
+    nodes: Sequence[str],
+    root: Root,
+    stacks: Sequence[str],
+    fleet: Sequence[cib.VM],
 ) -> None:
     """Write everything a node needs before it is booted for the first time."""
     for directory in OPAQUE:
@@ -67,7 +72,9 @@ def fill_upper(
     _identity(upper, node, nodes)
     _ssh(upper, node, nodes)
     _users(upper, root)
-    _cluster(upper, nodes, root, stacks)
+    _cluster(upper, nodes, root, stacks, fleet)
+    if fleet:
+        meminfo.install(upper, fleet)
     pacemaker.add_layer(upper, root)
     if enterprise.NAME in stacks:
         enterprise.copy_to(upper)
@@ -75,14 +82,15 @@ def fill_upper(
         shutil.copytree(root.capabilities, upper / "var/cache/libvirt/qemu/capabilities")
 
 
-def fill_storage(shared: Path, nodes: Sequence[str], stacks: Sequence[str]) -> None:
+def fill_storage(
+    shared: Path, nodes: Sequence[str], stacks: Sequence[str], vms: Sequence[cib.VM]
+) -> None:
     """Make the storage that all nodes share anew, with an empty disk for each VM."""
     shutil.rmtree(shared, ignore_errors=True)
     for directory in ("boot", "images", "vm", "console", "fence"):
         (shared / directory).mkdir(parents=True)
     for program in (cache.GUEST, cache.UEFI_GUEST):
         shutil.copy(program, shared / "boot")
-    vms = list_vms(stacks)
     for vm in vms:
         write(shared / "vm" / f"{vm.name}.xml", cib.domain_xml(vm))
     for vm in (*vms, *map(twin, vms if stacks else ())):
@@ -129,19 +137,21 @@ def _users(upper: Path, root: Root) -> None:
     write(upper / "etc/sudoers.d/lab", "ops ALL=(root) NOPASSWD: ALL\n", 0o440)
 
 
-def _cluster(upper: Path, nodes: Sequence[str], root: Root, stacks: Sequence[str]) -> None:
+def _cluster(
+    upper: Path, nodes: Sequence[str], root: Root, stacks: Sequence[str], fleet: Sequence[cib.VM]
+) -> None:
     members = "".join(
         files.fill("corosync-node.conf", address=address(node), name=node, number=number)
         for number, node in enumerate(nodes, 1)
     )
     two_node = int(len(nodes) == 2)
-    token_ms = BUSY_TOKEN_MS if STACKS.keys() & stacks else TOKEN_MS
+    token_ms = BUSY_TOKEN_MS if fleet or STACKS.keys() & stacks else TOKEN_MS
     corosync = files.fill("corosync.conf", nodelist=members, two_node=two_node, token_ms=token_ms)
     write(upper / "etc/corosync/corosync.conf", corosync)
     for tool in ("usr/sbin/fence_lab", "usr/sbin/reboot", "usr/local/bin/findmnt"):
         write(upper / tool, files.text(Path(tool).name), 0o755)
     seeded = upper / "var/lib/pacemaker/cib/cib.xml"
-    write(seeded, cib.cib_xml(nodes, list_vms(stacks), ipmi="ipmi" in stacks), 0o600)
+    write(seeded, cib.cib_xml(nodes, fleet or list_vms(stacks), ipmi="ipmi" in stacks), 0o600)
     for directory in CLUSTER_DIRECTORIES:
         (upper / directory).chmod(0o750)
     (upper / "var/log/pacemaker").chmod(0o770)
