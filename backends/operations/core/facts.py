@@ -126,7 +126,7 @@ async def require_live(
         if vm not in unchecked:
             require_checked(doubts)
         for doubt in doubts:
-            report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))
+            report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}", is_note=True))
 
 
 async def find_busy(backend: Backend, actions: Iterable[Action]) -> dict[str, GuestBusy]:

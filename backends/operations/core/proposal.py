@@ -130,6 +130,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     of the closing check."""
     is_urgent: bool = False
     """Whether a timeout is running, so that the nodes get little time to answer."""
+    has_checklist: bool = False
+    """Whether its progress has a line for each VM that it moves, or for each of its `turns`."""
 
     # What is read first
     rows: tuple[Row, ...] = ()

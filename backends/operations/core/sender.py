@@ -142,7 +142,11 @@ class Sender(Waiter, frozen=True):
                 if (guards and safeguards.doubt is None) or not wanted or is_one:
                     raise
                 if guards:
-                    self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")
+                    self.say(
+                        Stage.PREPARING,
+                        f"the migration is not protected: {error.what}",
+                        is_note=True,
+                    )
                 rest = [*wanted]  # Pacemaker's tools may be allowed, and they write no record
         if rest and patch is not None and self.cluster.migrations and not was_migrating:
             raise Outdated("a migration has begun meanwhile")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping
 from contextlib import aclosing
 from enum import StrEnum
 
@@ -42,6 +42,14 @@ class Stage(StrEnum):
     DONE = "done"
 
 
+class TurnStep(Struct, frozen=True):
+    """A step in the turn of a node. With `Stage.DONE`, the turn is over."""
+
+    node: str
+    targets: Mapping[str, str] = {}
+    """Where the step moves each VM."""
+
+
 class Progress(Struct, frozen=True):
     """What a workflow is doing. `migration` is set while the VM is being migrated."""
 
@@ -59,6 +67,11 @@ class Progress(Struct, frozen=True):
     """Where a result says that the VM is."""
     is_note: bool = False
     """Whether it tells of something beside the plan, and has to stay in sight."""
+    is_output: bool = False
+    """Whether the text is a line that a program of the site has printed on `node`."""
+    is_detail: bool = False
+    """Whether a later report says the same, so that only a verbose output needs it."""
+    turn: TurnStep | None = None
 
 
 def note(vm: str, text: str) -> Progress:

@@ -249,7 +249,8 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         )
     except Refused as error:
         if len(vms) == 1:
-            run.say(Stage.CLEARING, f"the constraint of {_names(vms)} remains: {error.what}")
+            text = f"the constraint of {_names(vms)} remains: {error.what}"
+            run.say(Stage.CLEARING, text, is_note=True)
         return True
     return False
 

@@ -94,6 +94,7 @@ async def propose_moves(
         effects=tuple(effects),
         rows=tuple(rows),
         editable=Editable.NOTHING if is_single else Editable.ALL,
+        has_checklist=not is_single,
     )
     verdicts = await _apply_edits(context, verdicts, context.edits, options)
     whole = await _propose(blank, verdicts)

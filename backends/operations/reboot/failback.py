@@ -54,7 +54,8 @@ class ReturnOfVMs(Struct, frozen=True):
                 for each in verdicts:
                     reasons[each.vms[0]] = f"Pacemaker would move it to {each.returns_to} again"
                 for vm, why in reasons.items():
-                    report(Progress("", Stage.MOVING, f"{vm} does not return to {away[vm]}: {why}"))
+                    text = f"{vm} does not return to {away[vm]}: {why}"
+                    report(Progress("", Stage.MOVING, text, is_note=True))
                 return
             for wave in await self._order(going):
                 if not await self._move_wave(wave):

@@ -230,6 +230,7 @@ def _draft(
         label="Reboot the nodes",
         doing=_DOING,
         in_turns=True,
+        has_checklist=True,
         turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
         commands=plan.commands,
         main_commands=tuple(command for command in plan.commands if command.node),

@@ -78,7 +78,8 @@ async def wait_for_promotions(
             if not (missing := find_missing()):
                 return
             if cluster.taken_at > end:
-                report(Progress("", Stage.PROVING, f"not promoted again: {all_of(missing)}"))
+                text = f"not promoted again: {all_of(missing)}"
+                report(Progress("", Stage.PROVING, text, is_note=True))
                 return
 
 

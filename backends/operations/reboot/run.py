@@ -45,6 +45,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     Stage,
+    TurnStep,
     require_node,
 )
 from backends.operations.evacuation.run import Evacuation
@@ -223,6 +224,8 @@ class _Round:
                 if pause is not None:
                     self._say_paused(node, pause)
                     return
+                how = "rebooted, and back in service" if self._reboot.command else "back in service"
+                self._report(Progress("", Stage.DONE, f"{node} is {how}", turn=TurnStep(node)))
             node = None
             await unprotect(self._run)
             self._entry.close("done")
@@ -257,6 +260,9 @@ class _Round:
     def _say_done(self, text: str) -> None:
         self._report(Progress("", Stage.DONE, text))
 
+    def _say_step(self, text: str, step: TurnStep) -> None:
+        self._report(Progress("", Stage.PREPARING, text, turn=step))
+
     def _note(self, mark: Mark, node: str, text: str = "", **fields: Any) -> None:
         self._entry.note(mark, text or mark.value, node=node, **fields)
 
@@ -275,6 +281,7 @@ class _Round:
 
     async def _take_turn(self, node: str) -> Pause | None:
         """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
+        self._say_step(f"working on {node}", TurnStep(node))
         if not notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
                 await self._empty(node)
@@ -300,7 +307,7 @@ class _Round:
         with suppress(Refused):  # it does not tell its kernel
             for reason in (await outdated(backend, [node])).values():
                 self._note(Mark.OUTDATED, node, text := f"{node} is still outdated: {reason}")
-                self._report(Progress("", Stage.PROVING, text))
+                self._report(Progress("", Stage.PROVING, text, is_note=True))
 
     async def _wait_for_libvirt(self, node: str) -> None:
         if node not in self._reboot.without_libvirt:
@@ -333,6 +340,8 @@ class _Round:
                 await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
             plan = await plan_turn(backend, node, self._reboot, found)
         targets = {move.vm: move.node for move in plan.moves}
+        leaving = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY))}
+        self._say_step(f"evacuating {node}", TurnStep(node, leaving))
         moves = [commands.moves(targets)] if targets else []
         async with self._supervise([*moves, commands.standby(node, on=True)]) as run:
             expected = await derive_safeguards(backend, run.terms, run.forecasts)
@@ -379,8 +388,9 @@ class _Round:
         require_as_examined(backend, node, self._reboot, examined)
         await require_empty(backend, node)
         before = await require_boot_id(backend, node)
+        self._say_step(f"rebooting {node}", TurnStep(node))
         if before == backend.own_boot_id():
-            self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node))
+            self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node), is_note=True)
         self._note(Mark.REBOOTING, node, before, boot_id=before)
         command = commands.reboot(node, self._reboot.command)
         # The connection ends with the node. The boot id will say whether it was rebooted.
@@ -391,6 +401,8 @@ class _Round:
         """End the standby, and bring everybody home who was there."""
         backend, restarted = self._backend, self._reboot.restarted
         await self._run.wait_for_migrations()
+        returning = away_from(backend.cluster, homes(self._entry, node))
+        self._say_step(f"returning {node} to service", TurnStep(node, returning))
         if require_node(backend.cluster, node).standby:
             async with self._supervise([commands.delete_standby(node)]) as run:
                 await end_standby(run, node, confirmed=restarted)
