@@ -77,11 +77,11 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual main long short all days operations comparison upgrade incidents losses guests profiles stacks options moves install dist
+SUITES  := usual main long short all days operations comparison upgrade incidents losses guests fleet profiles stacks options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
-REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or stacks or (comparison and not short))
+REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or fleet or stacks or (comparison and not short))
 USUAL   := $(REGULAR) and not (variant or install)
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
 suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
@@ -95,6 +95,7 @@ suite.upgrade    := tests/cluster/upgrade
 suite.incidents  := -m incident tests/cluster tests/system/history
 suite.losses     := -n 0 -m loss $(CLUSTER)
 suite.guests     := --dist load -m guests tests/cluster/operations
+suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.options    := --dist load tests/system/options

@@ -1,7 +1,7 @@
 """Benchmarks, each next to a reference that runs on the same machine at the same time.
 
-`make bench` (root, for the lab). They print figures and ratios, beside what is wanted of them, and
-judge nothing, since machines differ.
+`make bench` (root, for the lab). They print figures and ratios, beside what is wanted of them.
+Times fail no run, since machines differ. A count above its limit does.
 """
 
 from __future__ import annotations
@@ -14,7 +14,19 @@ from pathlib import Path
 import click
 
 from backends.clusters.hypervisor.watcher import CALM_EVERY_S
-from bench import audit, balance, compare, doctor, drawing, flood, growth, live, opening, scheduler
+from bench import (
+    audit,
+    balance,
+    compare,
+    doctor,
+    drawing,
+    fleet,
+    flood,
+    growth,
+    live,
+    opening,
+    scheduler,
+)
 from bench.result_row import Row, printed, write
 from tui.cli.startup import THRESHOLD
 
@@ -27,9 +39,10 @@ PARTS = (
     "scheduler",
     "audit",
     "balance",
+    *fleet.PARTS,
     *live.PARTS,
 )
-FROM_OUTSIDE = ("drawing", "glass", "standby")
+FROM_OUTSIDE = ("drawing", "glass", "standby", *fleet.PARTS)
 """These only start the command and read its terminal, so they can measure any commit."""
 SIZES = ("3/20", "8/200", "32/2000")
 REST_S = 7 * CALM_EVERY_S
@@ -63,6 +76,9 @@ def main(
     measured = list(printed(rows(parts, sizes, examined, rest_s)))
     if to is not None:
         write(measured, to)
+        return  # Whoever reads the file judges it, as --against does.
+    if too_high := [str(row) for row in measured if row.is_too_high]:
+        raise click.ClickException("\n".join(("counts above their limits:", *too_high)))
 
 
 def rows(
@@ -85,6 +101,9 @@ def rows(
         yield from audit.rows(rest_s)
     if "balance" in parts:
         yield from balance.rows()
+    for part in fleet.PARTS:
+        if part in parts:
+            yield from fleet.rows(part)
     if set(parts) & set(live.PARTS):
         yield from live.rows(parts, rest_s)
 
@@ -104,7 +123,7 @@ def against(
         compare.THIS_TREE.compile()
         environment: dict[str, str] = {}
         for part in sorted(parts, key=PARTS.index):
-            if not earlier.has(part):
+            if part not in fleet.PARTS and not earlier.has(part):
                 print(f"{part}: {commit} has no such benchmark", flush=True)
                 continue
             if part in live.PARTS and not environment:

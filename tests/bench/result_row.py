@@ -12,7 +12,7 @@ from pathlib import Path
 @dataclass(frozen=True, slots=True)
 class Row:
     """One figure. `theirs` is of the same unit, and of what `beside` names; `limit` says what keeps
-    it from what is wanted."""
+    it from what is wanted. A count above `at_most` fails the run."""
 
     what: str
     ours: float
@@ -21,6 +21,11 @@ class Row:
     theirs: float | None = None
     wanted: str = ""
     limit: str = ""
+    at_most: int | None = None
+
+    @property
+    def is_too_high(self) -> bool:
+        return self.at_most is not None and self.ours > self.at_most
 
     @property
     def ratio(self) -> float | None:
@@ -31,7 +36,9 @@ class Row:
         if self.theirs is not None:
             text += f"; {self.beside}: {self.theirs:.3g} {self.unit}"
         if self.ratio is not None:
-            text += f"; ratio {self.ratio:.2g}"
+            text += f"; ratio {self.ratio:.3g}"
+        if self.at_most is not None:
+            text += f"  ({'TOO MANY; ' if self.is_too_high else ''}at most {self.at_most})"
         if self.wanted:
             text += f"  (wanted: {self.wanted})"
         return f"{text}  [{self.limit}]" if self.limit else text

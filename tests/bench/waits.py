@@ -23,6 +23,7 @@ from support.timeline import commands, count_work, in_a_row, read_waits
 FAR_S = 0.2
 FAR_KBIT_PER_S = 100_000
 COLUMNS = 72
+LOG_NAME = "timeline.log"
 
 
 def queries(lab: Lab, home: Path) -> Iterator[Row]:
@@ -108,7 +109,7 @@ def _confirmed_s(
 @contextmanager
 def timeline(lab: Lab, home: Path, title: str) -> Iterator[str]:
     """Yields the option that vmferry needs. Prints a bar for each kind of wait, and the counts."""
-    log = home / "timeline.log"
+    log = home / LOG_NAME
     log.write_text("")
     before, began = count_work(lab), time.time()
     yield f"--log={log}"

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from difflib import unified_diff
 from xml.etree import ElementTree
 
-from lab import VMS, Lab
+from lab import Lab
 from support.engine.tally import Cause, Tally
 from support.waiting import PATIENCE_S
 
@@ -21,7 +21,7 @@ class Aftermath:
 
     def begin(self, *, but: str = "") -> None:
         """Whatever was changed until now, the test wanted it so; only this element must go."""
-        self._guests = {vm.name: self._lab.guest(vm.name) for vm in VMS}
+        self._guests = {vm.name: self._lab.guest(vm.name) for vm in self._lab.vms}
         self._said = self._lab.consoles.sizes()
         lines = configuration(self._lab)
         self._configuration = [line for line in lines if not but or repr(but) not in line]
