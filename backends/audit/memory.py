@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from backends.analysis.moves.footprint import occupied_bytes
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.capacity import Capacity, free_memory_bytes
+from backends.analysis.moves.footprint import needed_bytes, on_arrival
 from backends.model.audit import Audit, Fate, LossReport, VMFate
-from backends.model.cluster import VM, Cluster, Node
+from backends.model.cluster import VM, Cluster
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text
 
@@ -61,36 +61,35 @@ def with_memory(cluster: Cluster, audit: Audit) -> Audit:
 def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[VMFate]:
     """The VMs that leave a node make room first. Those that come take it in the order of the
     configuration. Adds to `unknown` the nodes for which a size is missing."""
-    taken: Counter[tuple[str, bool]] = Counter()
+    capacity = Capacity(cluster)
     for each in report.vms:
         if each.target != each.node and (vm := cluster.vm(each.vm)) is not None:
-            taken[each.node, bool(vm.on_huge_pages)] -= occupied_bytes(vm) or 0
-    for copy in cluster.migrations:  # the target has given memory for what is copied already
-        if (vm := cluster.vm(copy.vm)) is not None and copy.source in report.loss.nodes:
-            copied = round((occupied_bytes(vm) or 0) * (copy.percent or 0) / 100)
-            taken[copy.target or "", bool(vm.on_huge_pages)] -= copied
+            capacity.vacate(vm, each.node)
+    for migration in cluster.migrations:
+        vm = cluster.vm(migration.vm)
+        if vm is not None and migration.target and migration.source in report.loss.nodes:
+            # The migration ends with its source, and the target frees what was copied.
+            capacity.vacate(vm, migration.target, share=(migration.percent or 0) / 100)
     for each in report.vms:
-        vm, node = cluster.vm(each.vm), cluster.node(each.target or "")
-        if vm is not None and node is not None and each.target != each.node:
-            huge = bool(vm.on_huge_pages)
-            free = _free_bytes(node, huge=huge)
-            if free is None or vm.memory_bytes is None:
-                unknown.add(node.name)
-            elif taken[node.name, huge] + vm.memory_bytes > free:
-                each = _short(each, vm, free - taken[node.name, huge])
-            else:
-                taken[node.name, huge] += vm.memory_bytes
-        yield each
-
-
-def _free_bytes(node: Node, *, huge: bool) -> int | None:
-    return node.free_huge_pages_bytes if huge else free_memory_bytes(node)
+        vm, target = cluster.vm(each.vm), each.target
+        if vm is None or target is None or target == each.node:
+            yield each
+            continue
+        vm = on_arrival(vm, is_live=each.fate is Fate.MOVED)
+        if not capacity.is_known(vm, target):
+            unknown.add(target)
+            yield each
+        elif capacity.fits([vm], target):
+            capacity.take([vm], target)
+            yield each
+        else:
+            yield _short(each, vm, int(capacity.left_bytes(vm, target)))
 
 
 def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
     pages = " of huge pages" if vm.on_huge_pages else ""
     why = (
-        f"it needs {bytes_text(vm.memory_bytes)}{pages}, but {fate.target} would have only "
+        f"it needs {bytes_text(needed_bytes(vm))}{pages}, but {fate.target} would have only "
         f"{bytes_text(max(0, left_bytes))} left for it, and no utilization attribute "
         "tells Pacemaker so"
     )

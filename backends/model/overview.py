@@ -72,6 +72,10 @@ class Memory(Struct, frozen=True):
         return None if self.free is None or self.added is None else self.free - self.added
 
     @property
+    def fits(self) -> bool | None:
+        return None if self.free_after is None else not self.shortage
+
+    @property
     def shortage(self) -> int:
         """Return how much is known to be missing afterwards."""
         if self.free is None or self.added is None:

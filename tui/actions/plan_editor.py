@@ -8,7 +8,7 @@ from functools import partial
 
 from textual.widgets.option_list import Option
 
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.capacity import free_memory_bytes
 from backends.model.errors import VmferryError
 from backends.model.overview import NO_EDITS, Editable, PlanEdits
 from backends.model.plan import VerdictKind
@@ -141,7 +141,7 @@ async def _list_targets(proposal: AnyProposal, name: str) -> list[Option]:
     options = [Option("As first proposed")]
     for node in nodes:
         verdict = advise(context, verdicts[node.name])
-        free = node.free_huge_pages_bytes if vm.on_huge_pages else free_memory_bytes(node)
+        free = free_memory_bytes(node, huge_pages=bool(vm.on_huge_pages))
         text = styled(f"{node.name:<{width}}  {bytes_text(free):>8} free now  ")
         text += verdict_line(verdict.kind).text
         is_refused = verdict.kind is VerdictKind.REFUSED

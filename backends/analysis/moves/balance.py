@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.capacity import NO_PAGES, Capacity, free_memory_bytes
+from backends.analysis.moves.footprint import needed_bytes, ordinary_memory_bytes
 from backends.analysis.moves.memory import order_that_fits
-from backends.analysis.moves.placement import NO_PAGES, Capacity
-from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
 from backends.model.cluster import VM, Cluster, Node, VMState
 from backends.model.huge_pages import PageBudget
 from backends.model.plan import Verdict, VerdictKind
@@ -46,10 +46,10 @@ def best_target(cluster: Cluster, verdicts: Mapping[str, Verdict]) -> str | None
 
 def _room(node: Node, vms: list[VM]) -> float | None:
     free = free_memory_bytes(node)
-    sizes = [ordinary_memory_bytes(vm) for vm in vms]
-    if free is None or not node.memory_bytes or None in sizes:
+    ordinary = [vm for vm in vms if not vm.on_huge_pages]
+    if free is None or not node.memory_bytes or any(vm.memory_bytes is None for vm in ordinary):
         return None
-    left = free - sum(size or 0 for size in sizes)
+    left = free - sum(needed_bytes(vm) or 0 for vm in ordinary)
     if left < 0:
         return None
     memory = left / node.memory_bytes
@@ -139,7 +139,7 @@ def balance(
 
 def find_waiting(cluster: Cluster, targets: Mapping[str, str]) -> frozenset[str]:
     """Return the VMs that do not fit on their targets unless others leave those first."""
-    capacity, waiting = Capacity(cluster, NO_PAGES), set()
+    capacity, waiting = Capacity(cluster), set()
     for vm in filter(None, map(cluster.vm, targets)):
         capacity.take([vm], targets[vm.id])
         if capacity.left_bytes(vm, targets[vm.id]) < 0:

@@ -14,13 +14,13 @@ _LEAST_MARGIN_BYTES = 128 << 20
 """A guest goes on growing between the measurement and the end of its migration."""
 
 
-def needed_bytes(vm: VM, *, is_live: bool = True) -> int | None:
+def needed_bytes(vm: VM) -> int | None:
     """Return the free memory that a node needs to take this VM; `None` if it is not known."""
     used = occupied_bytes(vm)
     if used is None or vm.memory_bytes is None:
         return None
-    if not is_live or vm.live_migration.possible is False:
-        return vm.memory_bytes  # A guest that boots may write to every page, as Windows does.
+    if vm.live_migration.possible is False:
+        return vm.memory_bytes  # It can only arrive by booting.
     margin = max(_LEAST_MARGIN_BYTES, round(used * _MARGIN_SHARE))
     return min(vm.memory_bytes, used + margin)
 
@@ -32,6 +32,18 @@ def occupied_bytes(vm: VM) -> int | None:
     if vm.on_huge_pages:
         return vm.memory_bytes  # They are all reserved, and do not count as resident.
     return min(vm.memory_bytes, vm.resident_bytes)
+
+
+def ordinary_memory_bytes(vm: VM) -> int | None:
+    """Return the memory that the VM takes on ordinary pages: 0 if it uses huge pages."""
+    return 0 if vm.on_huge_pages else occupied_bytes(vm)
+
+
+def on_arrival(vm: VM, *, is_live: bool) -> VM:
+    """Return the VM as its target has to count it."""
+    if is_live and vm.live_migration.possible is not False:
+        return vm
+    return grow_to_maximum(vm)  # A guest that boots may write to every page, as Windows does.
 
 
 def grow_to_maximum(vm: VM) -> VM:

@@ -7,16 +7,13 @@ can come, and two VMs that change places may need a third node.
 from __future__ import annotations
 
 import heapq
-import math
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
 from types import MappingProxyType
 
 from msgspec import Struct
 
-from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.capacity import Capacity
 from backends.model.cluster import VM, Cluster
 
 MEASURED_WITHIN_S = 10.0
@@ -24,23 +21,8 @@ MEASURED_WITHIN_S = 10.0
 _EFFORT = 1_000_000
 """The search gives up when it has tried this many placements, divided by the number of VMs."""
 
-Pool = tuple[str, bool]
-"""A node, and whether its huge pages are meant or its ordinary ones."""
 Wave = dict[str, str]
 """Targets by VM. These moves fit even if all of them run at once."""
-
-
-def free_memory(cluster: Cluster) -> dict[Pool, float]:
-    """Free bytes; infinite where they are not known."""
-    return {
-        (node.name, huge): math.inf if free is None else free
-        for node in cluster.nodes
-        for huge, free in ((False, free_memory_bytes(node)), (True, node.free_huge_pages_bytes))
-    }
-
-
-def pool(vm: VM, node: str) -> Pool:
-    return node, bool(vm.on_huge_pages)
 
 
 def order_that_fits(
@@ -51,26 +33,23 @@ def order_that_fits(
     """The moves that bring these running VMs to their targets, in the given order as far as memory
     allows; `None` if no order was found. `detours`: the nodes on which each VM may wait."""
     vms = [vm for vm in map(cluster.vm, targets) if vm is not None]
-    start = _Placement(tuple(vm.node or "" for vm in vms), free_memory(cluster))
+    start = _Placement(tuple(vm.node or "" for vm in vms), Capacity(cluster))
     end = _Search(vms, targets, detours).run(start)
     return None if end is None else list(_waves(vms, start, end.moves))
 
 
 class _Placement(Struct, frozen=True):
     nodes: tuple[str, ...]
-    free: Mapping[Pool, float]
+    capacity: Capacity
     moves: tuple[tuple[int, str], ...] = ()
     """How it came about: the index of a VM, and its target."""
 
-    def fits(self, vm: VM, node: str) -> bool:
-        return (needed_bytes(vm) or 0) <= self.free.get(pool(vm, node), math.inf)
-
     def after(self, index: int, vm: VM, node: str) -> _Placement:
-        free, size = dict(self.free), occupied_bytes(vm) or 0
-        for where, change in ((pool(vm, self.nodes[index]), size), (pool(vm, node), -size)):
-            free[where] = free.get(where, math.inf) + change
+        capacity = self.capacity.copy()
+        capacity.vacate(vm, self.nodes[index])
+        capacity.occupy(vm, node)
         nodes = (*self.nodes[:index], node, *self.nodes[index + 1 :])
-        return _Placement(nodes, free, (*self.moves, (index, node)))
+        return _Placement(nodes, capacity, (*self.moves, (index, node)))
 
 
 class _Search(Struct, frozen=True):
@@ -104,40 +83,39 @@ class _Search(Struct, frozen=True):
     def _fits_in_the_end(self, now: _Placement) -> bool:
         for index, vm in self._away(now):
             now = now.after(index, vm, self.targets[vm.id])
-        return all(free >= 0 for free in now.free.values())
+        return not any(each.shortage for each in now.capacity.list_changes())
 
     def _most_in_the_way(self, now: _Placement) -> list[tuple[int, VM]]:
         """The VMs that are away; first those whose node lacks most for the VMs that come there."""
         away = self._away(now)
-        left = dict(now.free)
+        capacity = now.capacity.copy()
         for _, vm in away:
-            target = pool(vm, self.targets[vm.id])
-            left[target] = left.get(target, math.inf) - (needed_bytes(vm) or 0)
-        return sorted(away, key=lambda e: min(0, left.get(pool(e[1], now.nodes[e[0]]), 0)))
+            capacity.take([vm], self.targets[vm.id])
+        left = {index: capacity.left_bytes(vm, now.nodes[index]) for index, vm in away}
+        return sorted(away, key=lambda each: min(0, left[each[0]]))
 
     def _arrivals(self, now: _Placement) -> Iterator[_Placement]:
         for index, vm in self._most_in_the_way(now):
-            if now.fits(vm, self.targets[vm.id]):
+            if now.capacity.fits([vm], self.targets[vm.id]):
                 yield now.after(index, vm, self.targets[vm.id])
 
     def _detours(self, now: _Placement) -> Iterator[_Placement]:
         for index, vm in self._away(now):
             for node in self.detours.get(vm.id, ()):
-                if node != now.nodes[index] and now.fits(vm, node):
+                if node != now.nodes[index] and now.capacity.fits([vm], node):
                     yield now.after(index, vm, node)
 
 
 def _waves(vms: Sequence[VM], now: _Placement, moves: Sequence[tuple[int, str]]) -> Iterator[Wave]:
     wave: Wave = {}
-    free, taken = now.free, Counter[Pool]()
+    capacity = now.capacity.copy()
     for index, node in moves:
         vm = vms[index]
-        target, size = pool(vm, node), needed_bytes(vm) or 0
-        if vm.id in wave or taken[target] + size > free.get(target, math.inf):
+        if vm.id in wave or not capacity.fits([vm], node):
             yield wave
-            wave, free, taken = {}, now.free, Counter()
+            wave, capacity = {}, now.capacity.copy()
         wave[vm.id] = node
-        taken[target] += size
+        capacity.take([vm], node)
         now = now.after(index, vm, node)
     if wave:
         yield wave

@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate
+from itertools import accumulate, product
 
 from msgspec import Struct
 
-from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes, occupied_bytes
-from backends.analysis.moves.memory import free_memory, pool
+from backends.analysis.moves.capacity import NO_PAGES, Capacity, Pool, pool
+from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.huge_pages import PageBudget
 from backends.model.replace import replace
 
-NO_PAGES = PageBudget()
 _HEADROOMS = (0.1, 0.05, 0.02, 0.01)
 """Shares of each node's memory to leave free. The first with which all VMs fit is used."""
 _EFFORT = 100_000
@@ -48,50 +47,6 @@ class Placement(Struct, frozen=True):
     """The node of each VM that fits."""
     misfits: Mapping[str, str | None]
     """The other VMs, each with the node that it would overfill least."""
-
-
-class Capacity:
-    """The memory that nodes have left while VMs are assigned to them.
-
-    A VM that leaves a node frees nothing there, so the moves fit in any order. Memory that is not
-    known is no limit.
-    """
-
-    def __init__(self, cluster: Cluster, pages: PageBudget) -> None:
-        self._free = free_memory(cluster)
-        self._pages = pages
-        self._on_pages: dict[str, str] = {}
-
-    def left_bytes(self, vm: VM, node: str) -> float:
-        """Return what the node has left of the kind of memory that this VM uses."""
-        return self._free.get(pool(vm, node), math.inf)
-
-    def fits(self, vms: Sequence[VM], node: str, headroom_bytes: float = 0) -> bool:
-        placed = dict(self._on_pages)
-        self.take(vms, node)
-        fits = all(
-            self.left_bytes(vm, node) >= (0 if vm.on_huge_pages else headroom_bytes)
-            and self._pages.describe_shortage(vm.id, node, self._on_pages) is None
-            for vm in vms
-        )
-        self.release(vms, node)
-        self._on_pages = placed
-        return fits
-
-    def take(self, vms: Sequence[VM], node: str) -> None:
-        for vm in vms:
-            self._free[pool(vm, node)] = self.left_bytes(vm, node) - (needed_bytes(vm) or 0)
-            if vm.id in self._pages.needs:
-                self._on_pages[vm.id] = node
-
-    def release(self, vms: Sequence[VM], node: str) -> None:
-        for vm in vms:
-            self._free[pool(vm, node)] += needed_bytes(vm) or 0
-            self._on_pages.pop(vm.id, None)
-
-    def vacate(self, vm: VM, node: str) -> None:
-        """Free the memory of a VM that has run on this node. Unlike `take`, that has no margin."""
-        self._free[pool(vm, node)] += occupied_bytes(vm) or 0
 
 
 def place(
@@ -140,9 +95,10 @@ def group_vms(ties: Iterable[Collection[str]]) -> list[list[str]]:
 def find_stranded(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
     """Return the VMs of this node that the others have no memory to start; `None` if not known."""
     others = tuple(each.name for each in cluster.nodes if each is not node and each.can_host)
-    vms, free = [vm for vm in cluster.vms if vm.node == node.name], free_memory(cluster)
+    vms = [vm for vm in cluster.vms if vm.node == node.name]
+    capacity = Capacity(cluster)
     for vm in vms:
-        if vm.memory_bytes is None or any(free[pool(vm, each)] == math.inf for each in others):
+        if vm.memory_bytes is None or not all(capacity.is_known(vm, each) for each in others):
             return None
     demands = [Demand((grow_to_maximum(vm),), others) for vm in vms]
     return tuple(place(cluster, demands, effort=QUICK_EFFORT).misfits)
@@ -198,9 +154,12 @@ class _Search:
 
     def _count_excess(self, largest: Sequence[int]) -> int:
         """Count the demands that would not fit even if all free memory were on one node."""
-        free, demands = free_memory(self._cluster), self._demands
-        pools = {pool(vm, to) for n in largest for vm in demands[n].vms for to in self._nodes[n]}
-        total = sum(free.get(each, math.inf) for each in pools)
+        capacity, demands = Capacity(self._cluster), self._demands
+        free: dict[Pool, float] = {}
+        for index in largest:
+            for vm, node in product(demands[index].vms, self._nodes[index]):
+                free[pool(vm, node)] = capacity.left_bytes(vm, node)
+        total = sum(free.values())
         return sum(s > total for s in accumulate(demands[n].memory_bytes for n in largest[::-1]))
 
     def _fill(self, order: Sequence[int], headroom: float = 0, *, tightly: bool = False) -> _Choice:

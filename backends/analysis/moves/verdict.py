@@ -8,7 +8,8 @@ from backends.analysis.constraints import deliberate_bans, describe, removed_by_
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
-from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
+from backends.analysis.moves.capacity import Capacity
+from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
@@ -25,7 +26,6 @@ from backends.model.cluster import (
     VM,
     Cluster,
     ConstraintKind,
-    Node,
     NodeState,
     VMState,
 )
@@ -137,7 +137,7 @@ def assess_move(
     # predicted again right before the removal, and the constraint stays.
     follows = [action for action in back if why_migration_fails(cluster, action) is None]
     returning = [action for action in follows if action.resource in vms and _leaves(action, node)]
-    shortages = tuple(_shortages(cluster, vms, node, reboots))
+    shortages = tuple(_describe_shortages(cluster, node, prediction.moved))
     reasons = (
         *(_why_reboot(cluster, own[vm]) for vm in reboots),
         *(_returns(action) for action in returning),
@@ -234,34 +234,22 @@ def _in_words(cluster: Cluster, action: Action) -> str:
     return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
 
 
-def _shortages(
-    cluster: Cluster, vms: tuple[str, ...], name: str, reboots: Sequence[str]
-) -> Iterator[str]:
-    node = cluster.node(name)
-    if node is None:
-        return
-    arriving = [vm for vm in map(cluster.vm, vms) if vm]
-    needs = {vm.id: needed_bytes(vm, is_live=vm.id not in reboots) or 0 for vm in arriving}
-    ordinary = sum(needs[vm.id] for vm in arriving if not vm.on_huge_pages)
-    huge = sum(needs[vm.id] for vm in arriving if vm.on_huge_pages)
-    for needed, free, what in (
-        (ordinary, free_memory_bytes(node), ""),
-        (huge, node.free_huge_pages_bytes, " of huge pages"),
-    ):
-        if free is not None and needed > free:
-            yield f"{needed / GiB:.1f} GiB{what} needed, {name} has {free / GiB:.1f} GiB free"
-
-
-def ordinary_memory_bytes(vm: VM) -> int | None:
-    """The memory that the VM takes on ordinary pages: 0 if it uses huge pages."""
-    return 0 if vm.on_huge_pages else occupied_bytes(vm)
-
-
-def free_memory_bytes(node: Node) -> int | None:
-    """The memory that the node has left for guests on ordinary pages."""
-    if node.memory_bytes is None or node.memory_used_bytes is None:
-        return None
-    return node.memory_bytes - node.memory_used_bytes
+def _describe_shortages(cluster: Cluster, node: str, actions: Sequence[Action]) -> Iterator[str]:
+    """Say what the node lacks for the VMs that arrive, including those that only come along."""
+    capacity = Capacity(cluster)
+    arrivals = {each.resource: each for each in actions if each.target == node}
+    for action in arrivals.values():
+        vm = cluster.vm(action.resource)
+        if vm is None or vm.node == node or action.is_blocked:
+            continue
+        if cluster.migration(vm.id) is not None:
+            continue  # The node's used memory already includes what has been copied.
+        capacity.take([on_arrival(vm, is_live=action.kind is ActionKind.MIGRATE)], node)
+    for memory in capacity.list_changes():
+        if memory.shortage:
+            needed, free = (memory.added or 0) / GiB, (memory.free or 0) / GiB
+            pages = " of huge pages" if memory.huge_pages else ""
+            yield f"{needed:.1f} GiB{pages} needed, {node} has {free:.1f} GiB free"
 
 
 def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan:

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 
+from backends.analysis.moves.capacity import Capacity, Pool, pool
 from backends.analysis.moves.estimate import busy_text
-from backends.analysis.moves.footprint import needed_bytes, occupied_bytes
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.footprint import needed_bytes, on_arrival
 from backends.analysis.stops import why_migration_fails
 from backends.doctor.advice import failures, in_words
 from backends.model.cluster import VM, Cluster
@@ -179,27 +179,28 @@ def fit_rows(
 
 def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
     """Yield the memory of each node that gains or loses a guest."""
-    changes = defaultdict[tuple[str | None, bool], list[int | None]](list)
+    capacity = Capacity(cluster)
+    unsized: set[Pool] = set()
     for row in rows:
         vm = cluster.vm(row.vm)
-        if vm is not None and (row.changes_node or row.fate in (Fate.STOPS, Fate.STARTS)):
-            size, huge = occupied_bytes(vm), bool(vm.on_huge_pages)
-            changes[row.target, huge].append(_size_on_arrival(vm, row))
-            if row.fate is not Fate.STARTS:
-                changes[row.source, huge].append(size and -size)
-    for node in cluster.nodes:
-        for huge, total, free in (
-            (False, node.memory_bytes, free_memory_bytes(node)),
-            (True, None, node.free_huge_pages_bytes),
-        ):
-            if sizes := changes[node.name, huge]:
-                known = Memory(node.name, total, free, sum(filter(None, sizes)), huge)
-                yield known if None not in sizes or known.shortage else replace(known, added=None)
+        if vm is None or not (row.changes_node or row.fate in (Fate.STOPS, Fate.STARTS)):
+            continue
+        source = None if row.fate is Fate.STARTS else row.source
+        if source is not None:
+            capacity.vacate(vm, source)
+        if row.target is not None:
+            capacity.take([_arriving(vm, row)], row.target)
+        if vm.memory_bytes is None:
+            unsized.update(pool(vm, node) for node in (source, row.target) if node)
+    for memory in capacity.list_changes():
+        is_partial = (memory.node, memory.huge_pages) in unsized
+        # If the VMs of known size already overfill the node, that must still be shown.
+        yield replace(memory, added=None) if is_partial and not memory.shortage else memory
 
 
-def _size_on_arrival(vm: VM, row: Row) -> int | None:
+def _arriving(vm: VM, row: Row) -> VM:
     boots = row.fate is Fate.STARTS or row.fate.stops_guest
-    return needed_bytes(vm, is_live=not boots)
+    return on_arrival(vm, is_live=not boots)
 
 
 def _list_moves(actions: Sequence[Action]) -> list[Row]:
@@ -233,7 +234,7 @@ def _measure_growth(cluster: Cluster, row: Row) -> int:
     vm = cluster.vm(row.vm)
     if vm is None or vm.memory_bytes is None:
         return 0
-    return vm.memory_bytes - (_size_on_arrival(vm, row) or 0)
+    return vm.memory_bytes - (needed_bytes(_arriving(vm, row)) or 0)
 
 
 def _find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
@@ -253,16 +254,16 @@ def _mark_misfits(
 ) -> tuple[Row, ...]:
     """Mark the arrivals for which an overfilled node has no room left when their turn comes."""
     marked = {row.vm: row for row in rows}
-    for pool in (each for each in memory if each.shortage):
+    for full in (each for each in memory if each.shortage):
         sizes = {
-            row.vm: _size_on_arrival(vm, row) or 0
+            row.vm: needed_bytes(_arriving(vm, row)) or 0
             for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
-            if row.target == pool.node and pool.while_empty in (None, row.source)
+            if row.target == full.node and full.while_empty in (None, row.source)
             if row.fate in (*_MIGRATING, Fate.NO_ROOM)
             or (row.fate is Fate.STARTS and row.vm in newcomers)
-            if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is pool.huge_pages
+            if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is full.huge_pages
         }
-        room = max(0, sum(sizes.values()) - pool.shortage)
+        room = max(0, sum(sizes.values()) - full.shortage)
         for name, size in sizes.items():
             if size <= room:
                 room -= size

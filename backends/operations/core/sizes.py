@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.verdict import free_memory_bytes
+from backends.analysis.moves.capacity import free_memory_bytes
 from backends.backend import Backend
 from backends.model.cluster import VM
 from backends.model.errors import VmferryError

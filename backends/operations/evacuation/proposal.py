@@ -16,7 +16,7 @@ from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
-from backends.model.overview import NO_EDITS, Editable, Fate, Row
+from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
@@ -37,7 +37,6 @@ from backends.operations.evacuation.plan import objection, plan_evacuation, with
 from backends.operations.evacuation.rules import (
     EvacuationPlan,
     EvacuationWay,
-    Load,
     Outcome,
     describe_strays,
     on_node,
@@ -233,12 +232,12 @@ def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
 
 
-def _describe_load(load: Load) -> str:
+def _describe_load(load: Memory) -> str:
     pages = " of huge pages" if load.huge_pages else ""
-    needed = f"{load.node}: {bytes_text(load.needed_bytes)}{pages} needed"
-    if load.free_bytes is None:
+    needed = f"{load.node}: {bytes_text(load.added)}{pages} needed"
+    if load.free is None:
         return f"{needed}; how much is free is not known"
-    return f"{needed}, {bytes_text(load.free_bytes)} free"
+    return f"{needed}, {bytes_text(load.free)} free"
 
 
 async def _run(

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.analysis.constraints import clear_command
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
-from backends.analysis.moves.footprint import needed_bytes
+from backends.analysis.moves.capacity import Capacity, pool
+from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
-from backends.analysis.moves.verdict import free_memory_bytes
 from backends.analysis.op_history import ran_on_before
 from backends.analysis.states import state_text
 from backends.analysis.stops import (
@@ -27,6 +26,7 @@ from backends.analysis.stops import (
 )
 from backends.model import commands as build_commands
 from backends.model.cluster import VM, CibVersion, Cluster
+from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -61,7 +61,6 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether no other VM may migrate in parallel."""
     stayed_on: tuple[str, ...] = ()
     """The nodes where it ran before, as far as Pacemaker remembers."""
-    memory_bytes: int | None = None
     shutdown_limit_s: float | None = None
     """How long its guest has to shut down if it is stopped."""
     clear: Command | None = None
@@ -70,9 +69,6 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether it runs on another node, and is stopped because of those that leave."""
     loses_data: bool = False
     """Whether a standby would send it to a node that has older data."""
-    on_huge_pages: bool = False
-    live_bytes: int | None = None
-    """The memory that it needs on its target if it migrates live."""
     overfills: bool = False
     """Whether no target has memory left for it, VM by VM."""
     is_left_out: bool = False
@@ -87,20 +83,6 @@ class EvacuatedVM(Struct, frozen=True):
         return self.target if moved else self.standby_target
 
 
-class Load(Struct, frozen=True):
-    """The memory that a target would have to provide. `free_bytes` is `None` if its libvirt does
-    not report it."""
-
-    node: str
-    needed_bytes: int
-    free_bytes: int | None
-    huge_pages: bool = False
-
-    @property
-    def fits(self) -> bool | None:
-        return None if self.free_bytes is None else self.needed_bytes <= self.free_bytes
-
-
 class EvacuationPlan(Struct, frozen=True):
     """Both ways to evacuate a node, for the operator to choose one and confirm it."""
 
@@ -108,8 +90,8 @@ class EvacuationPlan(Struct, frozen=True):
     vms: tuple[EvacuatedVM, ...]
     also: tuple[Action, ...] = ()
     """What the standby does to resources that are not VMs."""
-    free_bytes: tuple[tuple[str, int | None], ...] = ()
-    """The free memory of each other node."""
+    cluster: Cluster = field(default_factory=Cluster)
+    """The state from which the plan was made."""
     warnings: tuple[str, ...] = ()
     """Warnings that apply to both ways."""
     move_risks: tuple[str, ...] = ()
@@ -129,7 +111,6 @@ class EvacuationPlan(Struct, frozen=True):
     """What the scheduler does in response to the live moves."""
     by_standby: tuple[Action, ...] = ()
     """What it does in response to the standby alone."""
-    free_huge_pages_bytes: tuple[tuple[str, int | None], ...] = ()
 
     def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """What the scheduler does. `standby`: whether the node is put into standby."""
@@ -176,20 +157,17 @@ class EvacuationPlan(Struct, frozen=True):
     def misfits(self) -> tuple[str, ...]:
         return tuple(each.vm for each in self.vms if each.overfills)
 
-    def loads(self, way: EvacuationWay) -> tuple[Load, ...]:
-        """The memory that each target would have to provide. VMs of unknown size count as 0."""
-        needed: dict[tuple[str, bool], int] = defaultdict(int)
+    def loads(self, way: EvacuationWay) -> tuple[Memory, ...]:
+        """Return the memory that each target would have to provide."""
+        capacity = Capacity(self.cluster)
         for leaving in self.vms:
-            target = leaving.goes_to(way)
-            if target is not None:
-                is_live = leaving.fate(way) is Outcome.LIVE
-                size = leaving.live_bytes if is_live else leaving.memory_bytes
-                needed[target, leaving.on_huge_pages] += size or 0
-        free = {False: dict(self.free_bytes), True: dict(self.free_huge_pages_bytes)}
-        return tuple(
-            Load(node, size, free[huge].get(node), huge)
-            for (node, huge), size in sorted(needed.items())
-        )
+            vm, target = self.cluster.vm(leaving.vm), leaving.goes_to(way)
+            if vm is None or target is None:
+                continue
+            if target == vm.node:
+                continue  # It is restarted where it already has its memory.
+            capacity.take([on_arrival(vm, is_live=leaving.fate(way) is Outcome.LIVE)], target)
+        return tuple(sorted(capacity.list_changes(), key=lambda each: each.node))
 
     @property
     def moves(self) -> tuple[Move, ...]:
@@ -197,19 +175,16 @@ class EvacuationPlan(Struct, frozen=True):
         and a shortage of ordinary memory where the plan shows one. The constraints are removed once
         the node is in standby."""
         loads = self.loads(EvacuationWay.VM_BY_VM)
-        worst = {
-            (e.node, e.huge_pages): VerdictKind.RETURNS
-            if e.fits or e.huge_pages
-            else VerdictKind.NO_ROOM
-            for e in loads
-        }
-        return tuple(
-            Move(
-                leaving.vm, leaving.target, worst[leaving.target, leaving.on_huge_pages], keep=True
-            )
-            for leaving in self.vms
-            if leaving.target is not None
-        )
+        doubted = {(each.node, False) for each in loads if not each.fits and not each.huge_pages}
+        moves = []
+        for leaving in self.vms:
+            if leaving.target is None:
+                continue
+            vm = self.cluster.vm(leaving.vm)
+            may_overfill = vm is not None and pool(vm, leaving.target) in doubted
+            worst = VerdictKind.NO_ROOM if may_overfill else VerdictKind.RETURNS
+            moves.append(Move(leaving.vm, leaving.target, worst, keep=True))
+        return tuple(moves)
 
     def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
         """The exact commands. If guests would be stopped and `allow_reboot` is not set, an
@@ -293,8 +268,7 @@ def make_evacuation_plan(
         by_moves=tuple(moves),
         by_standby=tuple(standby),
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
-        free_bytes=tuple((n.name, free_memory_bytes(n)) for n in cluster.nodes if n.name != node),
-        free_huge_pages_bytes=tuple((n.name, n.free_huge_pages_bytes) for n in cluster.nodes),
+        cluster=cluster,
         version=cluster.version,
         at_once=at_once(cluster),
         warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
@@ -378,9 +352,6 @@ def _leaving(
         target=target,
         why=None if fate is Outcome.LIVE else why,
         shutdown_limit_s=vm.shutdown_limit_s,
-        memory_bytes=vm.memory_bytes,
-        live_bytes=needed_bytes(vm),
-        on_huge_pages=bool(vm.on_huge_pages),
         clear=clear_command(vm, target) if target is not None else None,
         alone=needs_own_batch(vm),
         stayed_on=tuple(sorted({op.node for op in vm.history if ran_on_before(vm, op.node)})),

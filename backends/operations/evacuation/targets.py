@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct, field
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.placement import Demand, Placement, group_vms, place
-from backends.analysis.moves.verdict import free_memory_bytes, refusal
+from backends.analysis.moves.verdict import refusal
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, failures
 from backends.model import commands

@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping, Sequence
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.balance import balance, find_waiting, is_even, list_candidates
+from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.estimate import converges_easily
-from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused

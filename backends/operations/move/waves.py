@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from backends.analysis.moves.batches import needs_own_batch
-from backends.analysis.moves.footprint import needed_bytes
+from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.queue import QueueItem
-from backends.analysis.moves.verdict import free_memory_bytes
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import (
@@ -97,4 +96,5 @@ def has_room(item: QueueItem, cluster: Cluster) -> bool:
     node, vm = cluster.node(item.move.node), cluster.vm(item.vm)
     if node is None or vm is None:
         return True  # There is nothing to wait for: the move will be refused.
-    return (free_memory_bytes(node) or 0) >= (needed_bytes(vm) or 0)
+    capacity = Capacity(cluster)
+    return capacity.is_known(vm, node.name) and capacity.fits([vm], node.name)

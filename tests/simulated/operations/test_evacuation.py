@@ -71,8 +71,8 @@ async def test_plan_lists_targets_and_reboots_and_sends_nothing(
     (erp,) = [leaving for leaving in plan.vms if leaving.vm == "legacy-erp"]
     assert erp.by_standby is Outcome.REBOOT and "allow-migrate" in (erp.why or "")
     assert all(x.target in ("bravo", "charlie") for x in plan.vms if x is not erp)
-    needed = sum(x.memory_bytes or 0 for x in plan.vms)
-    assert sum(load.needed_bytes for load in plan.loads(STANDBY)) == needed
+    needed = sum(backend.cluster.vm(x.vm).memory_bytes for x in plan.vms)
+    assert sum(load.added for load in plan.loads(STANDBY)) == needed
     assert all(load.fits for load in plan.loads(VM_BY_VM))
     assert written(backend) == []
 

@@ -31,7 +31,7 @@ async def test_an_evacuation_with_colocated_vms_fits_into_a_nearly_full_cluster(
     async with SimulatedBackend(8, 300, 1, speed=0, scenario="calm") as backend:
         plan = await plan_evacuation(backend, "golf")
     assert len(plan.moves) == len(plan.vms) and not plan.misfits
-    assert all(load.needed_bytes < load.free_bytes for load in plan.loads(WAY))
+    assert all(load.added < load.free for load in plan.loads(WAY))
 
 
 @virtually

@@ -9,10 +9,11 @@ from backends.doctor.examine import judge
 from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
 from backends.model.findings import Report, State
 from backends.model.huge_pages import FreePages, HugePages, PageBudget
+from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.evacuation.plan import adjust_evacuation, plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay, Load, Outcome, make_evacuation_plan
+from backends.operations.evacuation.rules import EvacuationWay, Outcome, make_evacuation_plan
 from support.doctor.cases import GiB, make, only, resource, vm
 from support.faulty_cluster import Faulty
 from support.virtual_clock import virtually
@@ -68,7 +69,7 @@ def test_an_evacuation_promises_pages_only_once():
     plan = adjust_evacuation(context.cluster, plan, judge(context, [memory.CHECK]), 0)
     for way in EvacuationWay:
         assert [each.fate(way) for each in plan.vms] == [Outcome.LIVE, Outcome.STOP]
-        assert plan.loads(way) == (Load("bravo", 8 * GiB, None, huge_pages=True),)
+        assert plan.loads(way) == (Memory("bravo", None, None, 8 * GiB, huge_pages=True),)
     assert "huge pages needed on NUMA node 0" in plan.vms[1].why
 
 

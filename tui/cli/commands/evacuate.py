@@ -144,8 +144,8 @@ def _document(plan: EvacuationPlan, way: EvacuationWay) -> dict[str, object]:
         "memory": [
             {
                 "node": load.node,
-                "needed_bytes": load.needed_bytes,
-                "free_bytes": load.free_bytes,
+                "needed_bytes": load.added,
+                "free_bytes": load.free,
                 "huge_pages": load.huge_pages,
             }
             for load in plan.loads(way)

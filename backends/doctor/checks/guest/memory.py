@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes
 from backends.analysis.moves.placement import QUICK_EFFORT, Demand, place
 from backends.doctor.check import Check, Recheck
@@ -103,21 +104,21 @@ def judge_room(context: CheckContext) -> Iterator[Finding]:
 
 def _judge_together(context: CheckContext, vms: Sequence[VM]) -> Iterator[Finding]:
     free = _free(context)
-    taken: Counter[str | None] = Counter()
+    capacity = Capacity(_measure_nodes(context))
+    budget = page_budget(context)
     placed: dict[str, str] = {}
     for vm in vms:
-        left = {n: free[n].available_bytes - taken[n] for n in context.targets(vm.id) if n in free}
-        size, target = (
-            needed_bytes(_on_ordinary_pages(context, vm)),
-            context.targets_asked.get(vm.id),
-        )
-        if vm.id in (budget := page_budget(context)).needs and left:
-            yield from _judge_pages(budget, vm.id, list(left), placed)
+        nodes = [node for node in context.targets(vm.id) if node in free]
+        target = context.targets_asked.get(vm.id)
+        if vm.id in budget.needs and nodes:
+            yield from _judge_pages(budget, vm.id, nodes, placed)
             if target and not budget.describe_shortage(vm.id, target, placed):
                 placed[vm.id] = target
-        if size != 0:
-            yield from _judge_vm(vm, size, left)
-            taken[target] += size or 0
+        ordinary = _on_ordinary_pages(context, vm)
+        if ordinary.memory_bytes != 0:
+            yield from _judge_vm(ordinary, nodes, capacity)
+            if target:
+                capacity.take([ordinary], target)
 
 
 def _may_host(context: CheckContext, node: str) -> bool:
@@ -130,6 +131,18 @@ def _free(context: CheckContext) -> Mapping[str, FreeMemory]:
     """The free memory of each node that can host VMs, where it is known."""
     rooms = {n: parse_free_memory(context.output(n, MEMORY.name).stdout) for n in context.nodes}
     return {n: room for n, room in rooms.items() if room is not None and _may_host(context, n)}
+
+
+@cached_per_context
+def _measure_nodes(context: CheckContext) -> Cluster:
+    """Return the nodes with the free memory that was probed, which is newer than libvirt's."""
+    free = _free(context)
+    nodes = tuple(
+        replace(node, memory_bytes=free[node.name].available_bytes, memory_used_bytes=0)
+        for node in context.cluster.nodes
+        if node.name in free
+    )
+    return Cluster(nodes=nodes)
 
 
 def _on_ordinary_pages(context: CheckContext, vm: VM) -> VM:
@@ -172,7 +185,8 @@ def _judge_pages(
         yield Finding(Topic.MEMORY, "room", State.OK, seen, vm=vm)
 
 
-def _judge_vm(vm: VM, size: int | None, others: dict[str, int]) -> Iterator[Finding]:
+def _judge_vm(vm: VM, others: Sequence[str], capacity: Capacity) -> Iterator[Finding]:
+    size = needed_bytes(vm)
     if size is None:
         seen = "the size of its memory is not known"
         yield Finding(Topic.MEMORY, "room", State.UNKNOWN, seen, vm=vm.id, impact=RUN_UNKNOWN)
@@ -180,7 +194,7 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int]) -> Iterator[Find
     if not others:
         return
     needs = f"{size / GiB:.1f} GiB"
-    full = {node: room for node, room in others.items() if room < size}
+    full = {n: max(0, capacity.left_bytes(vm, n)) for n in others if not capacity.fits([vm], n)}
     if not full:
         seen = f"{needs} fits on {', '.join(others)}"
         yield Finding(Topic.MEMORY, "room", State.OK, seen, vm=vm.id)
@@ -204,16 +218,11 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int]) -> Iterator[Find
 def _find_misfits(context: CheckContext, vms: Sequence[VM]) -> list[str]:
     """Return those of these VMs for which no other node has room, as an evacuation places them."""
     free = _free(context)
-    nodes = tuple(
-        replace(node, memory_bytes=free[node.name].available_bytes, memory_used_bytes=0)
-        for node in context.cluster.nodes
-        if node.name in free
-    )
     demands = []
     for vm in vms:
         targets = tuple(node for node in context.targets(vm.id) if node in free and node != vm.node)
         demands.append(Demand((vm,), targets))
-    return list(place(Cluster(nodes=nodes), demands, page_budget(context), QUICK_EFFORT).misfits)
+    return list(place(_measure_nodes(context), demands, page_budget(context), QUICK_EFFORT).misfits)
 
 
 def _judge_loss(context: CheckContext, lost: str) -> Iterator[Finding]:
