@@ -68,6 +68,8 @@ class Record(Struct, frozen=True):
     life: Life = Life.NOT_ASKED
     unreadable: Unreadable | None = None
     """If this is set, `settings` and `prefers` are not known."""
+    evacuates: str | None = None
+    """The node that the operation is emptying. The scheduler's inputs keep this for a failback."""
 
     @property
     def key(self) -> tuple[str, str]:

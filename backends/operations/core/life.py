@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Self
 
 from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.model.errors import VmferryError
 from backends.model.record import SIGN_EVERY_S
+from backends.model.replace import replace
 from backends.operations.core.marks import new_owner
 
 _FAREWELL_S = 2.0
@@ -38,6 +40,15 @@ class SignOfLife:
             with suppress(TimeoutError):
                 async with asyncio.timeout(_FAREWELL_S):
                     await self._give(is_running=False)
+
+    @contextmanager
+    def evacuating(self, node: str) -> Iterator[None]:
+        """Name this node in the records that the operation writes meanwhile."""
+        self.owner = replace(self.owner, evacuates=node)
+        try:
+            yield
+        finally:
+            self.owner = replace(self.owner, evacuates=None)
 
     async def show(self) -> None:
         """Send a heartbeat now, and keep sending until the operation ends."""

@@ -155,7 +155,8 @@ class Editor:
             records.store(resource, replace(record, prefers=None))
         if target is not None:
             self._take_over(resource)
-            self._update(resource, lambda own: replace(own, prefers=target))
+            node = self._owner.evacuates  # A rolling reboot empties one after the other.
+            self._update(resource, lambda own: replace(own, prefers=target, evacuates=node))
 
     def _take_over(self, resource: etree._Element) -> None:
         for record in records.records_of(resource):

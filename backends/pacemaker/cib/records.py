@@ -40,6 +40,9 @@ _WORDS = {
     **dict.fromkeys(("failure-timeout", "resource-stickiness", TURN), ()),
 }
 """The settings that this release can revert, each with the words that it needs."""
+_EVACUATING = " evacuating "
+"""Joins the author and the evacuated node. A key of its own would need a new format, which
+earlier releases could not revert."""
 _TUNED = frozenset({"migrate_options", "migration_downtime"})
 
 Pairs = Mapping[str, str]
@@ -87,7 +90,8 @@ def parse_records(resource: str, sets: Sequence[Pairs]) -> Iterator[Record]:
     """Yield the records among all sets of meta attributes of a resource."""
     for pairs in filter(_is_record, sets):
         by, since = pairs.get(_FIELDS["by"], "somebody"), pairs.get(_FIELDS["since"], "")
-        record = Record(resource, pairs.get(_RUN, ""), by, since)
+        by, _, evacuates = by.partition(_EVACUATING)
+        record = Record(resource, pairs.get(_RUN, ""), by, since, evacuates=evacuates or None)
         number = pairs.get(_FORMAT, "1")
         if re.fullmatch("[0-9]{1,9}", number) and int(number) > FORMAT:
             yield replace(record, unreadable=Unreadable(f"format {number}", is_later=True))
@@ -210,6 +214,8 @@ def _choose_id(scope: etree._Element, wanted: str) -> str:
 def _format_record(resource: etree._Element, record: Record) -> Iterator[tuple[str, str]]:
     yield _RUN, record.run
     yield _FORMAT, str(FORMAT)
+    if record.evacuates:
+        record = replace(record, by=f"{record.by}{_EVACUATING}{record.evacuates}")
     for field, name in _FIELDS.items():
         if value := getattr(record, field):
             yield name, value
