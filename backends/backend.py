@@ -156,6 +156,11 @@ class Backend(ABC):
         none, or no answer in time."""
         return None
 
+    async def read_completed_job(self, node: str, domain: str) -> Mapping[str, int] | None:
+        """Ask that connection for the numbers of a domain's last job and of its balloon, by
+        libvirt's names. `None` if it does not tell them in time."""
+        return None
+
     @abstractmethod
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
         """Ask the scheduler what moving these VMs to each of these nodes would do, in one batch.

@@ -27,6 +27,8 @@ CONSOLE_BYTES = 1 << 12
 """Read at a time from a console, so that keys still work while a guest writes much."""
 _WOULD_BLOCK = -2
 """What a stream returns instead of data if there is none yet, or no room."""
+_KEEP_COMPLETED = 2
+"""`VIR_DOMAIN_JOB_STATS_KEEP_COMPLETED`, which a libvirt-python built before 6.0 lacks."""
 _EACH_TICK = libvirt.VIR_DOMAIN_STATS_STATE | libvirt.VIR_DOMAIN_STATS_CPU_TOTAL
 _SIZES = libvirt.VIR_DOMAIN_STATS_BALLOON | libvirt.VIR_DOMAIN_STATS_VCPU
 _FLAGS = (
@@ -88,6 +90,10 @@ class LibvirtClient:
     async def job(self, domain: str) -> Job | None:
         """The outgoing migration job of a domain; `None` if none runs."""
         return await self._connection.call(lambda _: _job(self._connection, domain))
+
+    async def read_completed_job(self, domain: str) -> dict[str, int]:
+        """Read the numbers of a domain's last job and of its balloon."""
+        return await self._connection.call(lambda libvirtd: _read_completed_job(libvirtd, domain))
 
     async def open_console(self, domain: str) -> None:
         """Only one console of a domain can be open."""
@@ -171,6 +177,17 @@ def _job(connection: LibvirtConnection, name: str) -> Job | None:
         ):
             return None
         raise
+
+
+def _read_completed_job(connection: libvirt.virConnect, name: str) -> dict[str, int]:
+    domain = connection.lookupByName(name)
+    values = domain.jobStats(libvirt.VIR_DOMAIN_JOB_STATS_COMPLETED | _KEEP_COMPLETED)
+    no_wait = libvirt.VIR_CONNECT_GET_ALL_DOMAINS_STATS_NOWAIT
+    for _, balloon in connection.domainListGetStats(
+        [domain], libvirt.VIR_DOMAIN_STATS_BALLOON, no_wait
+    ):
+        values |= balloon
+    return {key: value for key, value in values.items() if isinstance(value, int)}
 
 
 def _open_console(connection: LibvirtConnection, name: str) -> None:

@@ -38,6 +38,9 @@ while read -r request domain; do
     list) virsh -q list --name ;;
     versions) virsh version --daemon ;;
     job) virsh domjobinfo --rawstats --domain "$domain" ;;
+    completed)
+      virsh domjobinfo --completed --keep-completed --rawstats --domain "$domain" &&
+        virsh domstats --nowait --balloon --domain "$domain" ;;
     listen) listen ;;
   esac </dev/null 3>&2 2>&1
   printf '\\n{_END}%s\\n' $?
@@ -110,6 +113,14 @@ class VirshClient:
         if "\n" in domain:  # libvirt allows no such name
             return None
         return virsh_output.parse_job((await self._ask(f"job {domain}"))[1])
+
+    async def read_completed_job(self, domain: str) -> dict[str, int]:
+        if "\n" in domain:
+            return {}
+        succeeded, text = await self._ask(f"completed {domain}")
+        if not succeeded:
+            raise self._error(text)
+        return virsh_output.parse_numbers(text)
 
     async def listen(self) -> None:
         await self._ask("listen")

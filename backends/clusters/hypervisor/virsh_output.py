@@ -15,9 +15,9 @@ _REBOOT = re.compile(r"event 'reboot' for domain ('?)(.+)\1")
 def parse_sample(text: str, at_s: float, before: Sample | None) -> Sample:
     """`text`: of `nodeinfo`, `nodecpustats`, `nodememstats`, and last `domstats --raw`."""
     head, *sections = _DOMAIN.split(text)
-    node, earlier = _numbers(head), before.domains if before else {}
+    node, earlier = parse_numbers(head), before.domains if before else {}
     domains = {
-        name: stats.domain(name, _numbers(section), earlier.get(name))
+        name: stats.domain(name, parse_numbers(section), earlier.get(name))
         for name, section in zip(sections[::2], sections[1::2], strict=True)
     }
     busy_ns, total_ns = stats.cpu({**node, "kernel": node.get("system")})
@@ -36,7 +36,7 @@ def parse_sample(text: str, at_s: float, before: Sample | None) -> Sample:
 
 def parse_job(text: str) -> Job | None:
     """`text`: of `domjobinfo --rawstats`."""
-    numbers = _numbers(text)
+    numbers = parse_numbers(text)
     return stats.job({**numbers, "type": numbers.get("Job type")})
 
 
@@ -53,5 +53,5 @@ def parse_reboot(line: str) -> str | None:
     return match[2] if match else None
 
 
-def _numbers(text: str) -> dict[str, int]:
+def parse_numbers(text: str) -> dict[str, int]:
     return {name: int(number) for name, number in _NUMBER.findall(text)}

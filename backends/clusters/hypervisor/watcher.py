@@ -187,9 +187,18 @@ class Watcher:
 
     async def list_domains(self) -> frozenset[str] | None:
         """Ask for the names of the active domains; `None` if libvirt does not answer in time."""
+        return await self._ask_in_time(lambda client: client.list_domains())
+
+    async def read_completed_job(self, domain: str) -> dict[str, int] | None:
+        """Ask for the numbers of a domain's last job and of its balloon; `None` if not known."""
+        return await self._ask_in_time(lambda client: client.read_completed_job(domain))
+
+    async def _ask_in_time(
+        self, ask: Callable[[LibvirtClient | VirshClient], Awaitable[T]]
+    ) -> T | None:
         if self._client is None or self.view.hypervisor.state is not HypervisorState.UP:
             return None
-        asked = asyncio.create_task(self._client.list_domains())
+        asked = asyncio.ensure_future(ask(self._client))
         try:
             await asyncio.wait({asked}, timeout=LATE_AFTER_S * self._host.pace.factor)
             has_answer = asked.done() and not asked.cancelled() and asked.exception() is None

@@ -215,6 +215,10 @@ class LiveBackend(Backend):
         watcher = self._watchers.get(node)
         return None if watcher is None else await watcher.list_domains()
 
+    async def read_completed_job(self, node: str, domain: str) -> Mapping[str, int] | None:
+        watcher = self._watchers.get(node)
+        return None if watcher is None else await watcher.read_completed_job(domain)
+
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
         predictions: dict[str, Prediction] = {}
         async for some in self.predict_each(vms, nodes):

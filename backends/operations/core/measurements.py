@@ -225,10 +225,7 @@ async def record_result(
 ) -> MigrationResult | None:
     """Read what the migration that has just ended took, and keep it for the next forecast. `None`
     if libvirt does not say. Only the target still knows the domain."""
-    job = f"domjobinfo --completed --keep-completed --rawstats --domain {_quote(vm)}"
-    probe = Probe.of(f"completed {vm.domain or vm.id}", *VIRSH, f"{job}; {_ask_resident([vm])}")
-    facts = await backend.collect(target, [probe])
-    stats = _parse_numbers(facts.outputs.get(probe.name, NO_ANSWER).stdout)
+    stats = await _read_completed_job(backend, vm, target)
     # The gross times include the difference between the clocks of both nodes.
     elapsed_ms = stats.get("time_elapsed_net", stats.get("time_elapsed"))
     if elapsed_ms is None or "data_processed" not in stats:
@@ -248,6 +245,17 @@ async def record_result(
     )
     journal.results.add(backend.cluster, result)
     return result
+
+
+async def _read_completed_job(backend: Backend, vm: VM, node: str) -> Mapping[str, int]:
+    """Ask the open connection to libvirt, and probe the node only if that does not answer."""
+    domain = vm.domain or vm.id
+    if (stats := await backend.read_completed_job(node, domain)) is not None:
+        return stats
+    job = f"domjobinfo --completed --keep-completed --rawstats --domain {_quote(vm)}"
+    probe = Probe.of(f"completed {domain}", *VIRSH, f"{job}; {_ask_resident([vm])}")
+    facts = await backend.collect(node, [probe])
+    return _parse_numbers(facts.outputs.get(probe.name, NO_ANSWER).stdout)
 
 
 async def read_pause_ms(backend: Backend, vm: VM, source: str) -> int | None:

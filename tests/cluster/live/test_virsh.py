@@ -3,12 +3,15 @@
 import asyncio
 from contextlib import AsyncExitStack
 
-from backends.clusters.hypervisor import meminfo
+import pytest
+
+from backends.clusters.hypervisor import meminfo, watcher
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.tunnel import libvirt_socket
 from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import HostPool
 from backends.command_log import CommandLog
+from support.engine.fixtures import new_backend
 from support.live.login import login_to
 from support.waiting import PATIENCE_S, until
 
@@ -16,6 +19,24 @@ from support.waiting import PATIENCE_S, until
 def sizes(sample):
     domains = {name: (d.state, d.vcpus, d.memory_bytes) for name, d in sample.domains.items()}
     return domains, sample.cpus, sample.memory_bytes
+
+
+@pytest.mark.parametrize("has_library", [True, False])
+async def test_a_completed_migration_can_be_read_more_than_once(
+    settled_lab, monkeypatch, has_library
+):
+    lab = settled_lab
+    if not has_library:
+        monkeypatch.setattr(watcher, "load_client", lambda: None)
+    lab.run("alpha", "crm_resource", "--move", "--resource", "app1", "--node", "alpha")
+    lab.wait_for_vm("app1", "alpha")
+    async with new_backend(lab) as backend:
+        await backend.settled(within_s=PATIENCE_S)
+        for _ in range(2):
+            stats = await backend.read_completed_job("alpha", "app1-guest")
+            assert stats["data_processed"] > 50 << 20
+            assert {"time_elapsed", "downtime", "balloon.rss"} <= stats.keys()
+        assert await backend.read_completed_job("alpha", "no; such") is None
 
 
 async def test_samples_versions_and_events(settled_lab):
