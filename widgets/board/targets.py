@@ -121,9 +121,10 @@ class DragSession(Struct, frozen=True):
 
     def _used_after(self, node: Node, home: bool) -> int | None:
         """`None` if the node's used memory or the size of a VM is not known. VMs that already run
-        on the node are not added again."""
+        on the node are not added again, and huge pages count as used even while they are free."""
         size_of = occupied_bytes if home else needed_bytes
-        moving = [size_of(vm) for vm in self.dragged if home or vm.node != node.name]
+        ordinary = [vm for vm in self.dragged if not vm.on_huge_pages]
+        moving = [size_of(vm) for vm in ordinary if home or vm.node != node.name]
         sizes = [size for size in moving if size is not None]
         if node.memory_used_bytes is None or not self.dragged or len(sizes) < len(moving):
             return None

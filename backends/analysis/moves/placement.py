@@ -1,7 +1,8 @@
 """Choose targets with room for several VMs, on ordinary and on huge pages. Pure.
 
-A few greedy placements come first. A branch-and-bound search then improves on the best of them. It
-is exhaustive on a small cluster, and gives up after `_EFFORT` steps on a large one.
+A few greedy placements come first. If each leaves a VM out, `_TightFit` looks for any way to fit
+them all. A branch-and-bound search then improves on the best so far. Both searches are exhaustive
+on a small cluster, and give up on a large one.
 """
 
 from __future__ import annotations
@@ -26,6 +27,10 @@ QUICK_EFFORT = 1_000
 """For questions that are asked of every node, or while drawing."""
 _MOST_SEARCHED = 16
 """With more VMs than this, the search would only ever vary the smallest."""
+_TIGHT_EFFORT = 20_000
+"""How often `_TightFit` may try a VM on a node."""
+_MOST_FITTED = 200
+"""`_TightFit` recurses once for each demand."""
 
 
 class Demand(Struct, frozen=True):
@@ -111,6 +116,63 @@ _Cost = tuple[int, int, int]
 as a difference from those of all VMs."""
 
 
+class _TightFit:
+    """Searches for any placement of all demands.
+
+    It ignores preferences, priorities and the caller's effort. So the doctor, which knows no
+    preferences and has little time, finds what an evacuation finds.
+    """
+
+    def __init__(self, capacity: Capacity, demands: Mapping[int, Demand]) -> None:
+        self._capacity = capacity
+        self._largest_first = sorted(demands.items(), key=lambda each: -each[1].memory_bytes)
+        self._sizes = [demand.memory_bytes for _, demand in self._largest_first]
+        vms = [vm for demand in demands.values() for vm in demand.vms]
+        self._smallest_bytes = min(needed_bytes(vm) or 0 for vm in vms)
+        self._pools = _find_pools(demands.values())
+        self._visited: set[tuple[float, ...]] = set()
+        self._chosen: _Choice = {}
+        self._tries_left = _TIGHT_EFFORT
+
+    def run(self) -> _Choice:
+        """Return a node for every demand, or for none."""
+        return self._chosen if self._fit_from(0) else {}
+
+    def _fit_from(self, depth: int) -> bool:
+        if depth == len(self._largest_first):
+            return True
+        if self._tries_left <= 0:
+            return False
+        capacity = self._capacity
+        self._tries_left -= len(self._pools)
+        left = [capacity.left_bytes(vm, node) for vm, node in self._pools]
+        usable_bytes = sum(size for size in left if size >= self._smallest_bytes)
+        if usable_bytes < sum(self._sizes[depth:]):
+            return False
+        if (depth, *left) in self._visited:
+            return False  # Other VMs have left the same room before, and the rest did not fit.
+        self._visited.add((depth, *left))
+
+        index, demand = self._largest_first[depth]
+        nodes = sorted(node for node in demand.nodes if capacity.fits(demand.vms, node))
+        for node in sorted(nodes, key=lambda node: -capacity.left_bytes(demand.vms[0], node)):
+            capacity.take(demand.vms, node)
+            self._chosen[index] = node
+            if self._fit_from(depth + 1):
+                return True
+            capacity.release(demand.vms, node)
+        return False
+
+
+def _find_pools(demands: Iterable[Demand]) -> list[tuple[VM, str]]:
+    """Return each pool that these demands may use, as one of its VMs and its node."""
+    pools: dict[Pool, tuple[VM, str]] = {}
+    for demand in demands:
+        for vm, node in product(demand.vms, demand.nodes):
+            pools[pool(vm, node)] = vm, node
+    return list(pools.values())
+
+
 class _Search:
     def __init__(self, cluster: Cluster, demands: Sequence[Demand], pages: PageBudget) -> None:
         self._cluster, self._demands, self._pages = cluster, demands, pages
@@ -136,6 +198,9 @@ class _Search:
         for order in self._list_orders():
             self._consider(self._fill(order))
             self._consider(self._fill(order, tightly=True))
+        if len(self._best) < len(self._possible) <= _MOST_FITTED:
+            demands = {index: self._demands[index] for index in self._possible}
+            self._consider(_TightFit(Capacity(self._cluster, self._pages), demands).run())
         if len(self._possible) <= _MOST_SEARCHED:
             self._branch(0, {}, Capacity(self._cluster, self._pages), 0, 0)
         return self._best
@@ -155,11 +220,8 @@ class _Search:
     def _count_excess(self, largest: Sequence[int]) -> int:
         """Count the demands that would not fit even if all free memory were on one node."""
         capacity, demands = Capacity(self._cluster), self._demands
-        free: dict[Pool, float] = {}
-        for index in largest:
-            for vm, node in product(demands[index].vms, self._nodes[index]):
-                free[pool(vm, node)] = capacity.left_bytes(vm, node)
-        total = sum(free.values())
+        pools = _find_pools(replace(demands[n], nodes=tuple(self._nodes[n])) for n in largest)
+        total = sum(capacity.left_bytes(vm, node) for vm, node in pools)
         return sum(s > total for s in accumulate(demands[n].memory_bytes for n in largest[::-1]))
 
     def _fill(self, order: Sequence[int], headroom: float = 0, *, tightly: bool = False) -> _Choice:

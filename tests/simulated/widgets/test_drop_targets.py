@@ -60,6 +60,12 @@ def test_the_memory_told_is_that_after_the_move() -> None:
     assert used["alpha"] == 6 * GIB, "it leaves"
 
 
+def test_a_guest_on_huge_pages_adds_nothing_to_the_used_memory() -> None:
+    guest = vm("web1", "alpha", memory_bytes=4 * GIB, on_huge_pages=True)
+    offer = holding().seen_in(Cluster(vms=(guest,))).offer(FULLER)
+    assert offer.used_after_bytes == FULLER.memory_used_bytes
+
+
 def test_of_an_unknown_size_no_sum_is_made_up() -> None:
     offer = holding(memory_bytes=None).offer(FULLER)
     assert offer is not None

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from backends.analysis.moves.placement import Demand, find_stranded, place
+from backends.analysis.moves.placement import QUICK_EFFORT, Demand, find_stranded, place
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.huge_pages import FreePages, HugePages, PageBudget
 from backends.model.replace import replace
@@ -85,6 +85,24 @@ def test_as_many_vms_are_placed_as_in_the_best_of_all_placements():
 def test_vms_keep_their_preferred_node_as_far_as_all_fit(room, targets):
     found = place(cluster_with(b=room, c=4), preferring_b(4, 3, 3)).targets
     assert "".join(found[name] for name in sorted(found)) == targets
+
+
+@pytest.mark.parametrize("count", [8, 12, 16, 24])
+def test_a_tight_fit_is_found_with_little_effort_and_any_preferences(count):
+    for seed in range(40):
+        random = Random(seed)
+        room = {node: random.randint(0, 1) for node in "bcd"}
+        demands = []
+        for n in range(count):
+            size = random.randint(2, 32)
+            room[random.choice("bcd")] += size
+            preferred = random.choice("bcd") if seed % 2 else None
+            demands.append(Demand((vm(f"vm{n}", size),), tuple(room), preferred))
+        found = place(cluster_with(**room), demands, effort=QUICK_EFFORT)
+        assert not found.misfits, seed
+        for each in demands:
+            room[found.targets[each.vms[0].id]] -= each.memory_bytes
+        assert min(room.values()) >= 0, seed
 
 
 def test_no_node_is_filled_up_while_another_has_room():

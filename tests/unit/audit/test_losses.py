@@ -71,6 +71,18 @@ def test_memory_is_counted_as_libvirt_measures_it(free: int, fits: tuple[bool, b
     assert all("it needs 1.5 GiB, but bravo would have" in each.reason for each in report.down)
 
 
+@pytest.mark.parametrize(
+    ("kind", "fate"), [(ActionKind.MIGRATE, Fate.MOVED), (ActionKind.MOVE, Fate.NO_ROOM)]
+)
+def test_a_displaced_guest_needs_its_maximum_only_if_it_boots(kind, fate) -> None:
+    nodes = tuple(replace(node, memory_bytes=4 * GiB, memory_used_bytes=GiB) for node in NODES)
+    ballooned = replace(vm("db1", "bravo"), memory_bytes=8 * GiB, resident_bytes=GiB)
+    cluster = make_cluster(ballooned, nodes=nodes)
+    response = [Action(kind, "db1", "bravo", "charlie")]
+    (report,) = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, response),))).reports
+    assert fates(report) == {"db1": fate}
+
+
 def test_memory_that_is_not_known_is_said_to_be() -> None:
     cluster = make_cluster(replace(vm("web1"), memory_bytes=GiB))
     audit = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, [MOVE]),)))
