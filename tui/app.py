@@ -115,12 +115,14 @@ class VmferryApp(App[None]):
         clock: Callable[[], float] = time.time,
         at: float | None = None,
         policy: MigrationPolicy = DEFAULT_POLICY,
+        update: str = "",
     ) -> None:
         super().__init__()
         self.backend = backend
         self._cluster_title = title or "the cluster"
         self._main = MainScreen(backend, journal, self._cluster_title, clock)
         self._main.controller.runner.policy = policy
+        self._main.controller.reboot.update = update
         self._main.controller.session_events.on_incidents = self._report_incidents
         self.on_incident: Callable[[Event], None] = lambda _event: None
         """Called with the first event of each new incident."""

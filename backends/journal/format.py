@@ -62,6 +62,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """Of the node, before its reboot."""
     pause: str | None = None
     """The `Pause` that a rolling reboot has made."""
+    update: str | None = None
+    """The update command of a rolling reboot from now on."""
     was_restarted: bool = False
     """Whether the guest had been restarted before its rescue began."""
     places: tuple[tuple[str, str], ...] = ()

@@ -48,6 +48,8 @@ class RollingReboot(Struct, frozen=True):
     """The nodes whose libvirt is not waited for, because it did not answer before."""
     own_node: str | None = None
     """The node on which vmferry runs. Its turn is the last."""
+    update: str = ""
+    """A line of shell that updates a node once it is empty. Empty: none."""
 
     def starts_on(self, node: str) -> tuple[Command, ...]:
         return tuple(command for command in self.starts if command.node == node)

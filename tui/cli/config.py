@@ -10,6 +10,7 @@ The file is TOML. It is `vmferry/config.toml` in the user's configuration direct
     protect = true              # on-fail=block during each move; also allowed for one cluster
     tune = true                 # fit timeout and options to each move; also for one cluster
     max_pause = "500ms"         # of a migrating guest; also allowed for one cluster
+    update = "dnf -y upgrade"   # on each empty node of a rolling reboot; also for one cluster
 
     [[hooks]]                   # run when something has gone wrong, with the event on stdin
     command = ["/usr/local/bin/page", "vm-team"]
@@ -96,6 +97,7 @@ class ClusterEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     read_only: bool = False
     protect: bool | None = None
     tune: bool | None = None
+    update: str | None = None
     max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
 
@@ -115,6 +117,7 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     theme: str | None = None
     protect: bool = True
     tune: bool = True
+    update: str = ""
     max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
     clusters: dict[str, dict[str, object]] = {}
@@ -141,6 +144,8 @@ class Target(msgspec.Struct, frozen=True):
     hooks: tuple[tuple[str, ...], ...] = ()
     """Commands that are run when something has gone wrong."""
     policy: MigrationPolicy = DEFAULT_POLICY
+    update: str = ""
+    """The line of shell that updates a node in a rolling reboot."""
     may_ask: bool = True
     """Whether a login may ask for a password on the terminal."""
     is_brief: bool = False
@@ -194,6 +199,7 @@ def resolve(options: Options) -> Target:
     configuration = written or Configuration()
     name = options.cluster or (None if options.hosts else configuration.default)
     entry = None if name is None else _entry(configuration, name, path)
+    update = configuration.update if entry is None or entry.update is None else entry.update
 
     def file(typed: Path | None, written: str | None) -> Path | None:
         if typed is not None:
@@ -217,6 +223,7 @@ def resolve(options: Options) -> Target:
         agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
         hooks=tuple(_hook(each, path) for each in configuration.hooks),
         policy=_resolve_policy(options, configuration, entry, path),
+        update=update.strip(),
     )
 
 
@@ -363,6 +370,7 @@ _EXAMPLES = {
     "tune": "tune = false",
     "max_pause": 'max_pause = "800ms"',
     "timeout_factor": "timeout_factor = 3",
+    "update": 'update = "dnf -y upgrade"',
     "sudo": "sudo = true",
     "clusters": "[clusters.prod]",
     "agents": 'agents = ["ocf:site:Domain"]',

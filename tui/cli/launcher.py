@@ -42,6 +42,7 @@ def show_board(
         clock=clock,
         at=at,
         policy=target.policy,
+        update=target.update,
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
     app.advise_cluster = advise_cluster

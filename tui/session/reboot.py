@@ -17,6 +17,7 @@ from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.progress import (
+    AFTER_FAILED_UPDATE,
     GIVE_UP,
     GO_ON,
     Mark,
@@ -64,6 +65,8 @@ def reboot_state(cluster: Cluster, reboot: RollingReboot, notes: tuple[Note, ...
 class RebootService:
     def __init__(self, runner: ActionRunner) -> None:
         self._runner = runner
+        self.update = ""
+        """The update command: that of the configuration, until the operator types another."""
         self._action: RunningAction | None = None
         self._running: asyncio.Task[None] | None = None
         self._stops = False
@@ -160,5 +163,6 @@ class RebootService:
 def _with_keys(text: str) -> str:
     """The board's keys in place of the commands that go on."""
     both = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
+    text = text.replace(AFTER_FAILED_UPDATE, "press Z to repeat or skip the update, or to give up")
     text = text.replace(both, "press Z to resume or cancel it")
     return text.replace(f"`{GO_ON}`", "Z").replace(f"`{GIVE_UP}`", "cancel it with Z")

@@ -10,13 +10,14 @@ from hashlib import sha256
 from xml.etree import ElementTree
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import cibadmin, node_faults, operations, resources, virsh
+from backends.clusters.simulated import cibadmin, node_faults, operations, resources, updates, virsh
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
 from backends.model.commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
 from backends.model.replace import replace
 from backends.model.shutdown import SHUTDOWN
+from backends.model.update import START as START_UPDATE
 
 OK = 0
 USAGE = 64
@@ -70,6 +71,8 @@ def execute(
         return _create_file(state.hosts[node], argv[4], stdin)
     if tuple(argv[:3]) == ("sh", "-c", REPLACE_FILE) and node is not None:
         return _replace_file(state, state.hosts[node], argv[4:], stdin)
+    if tuple(argv[:3]) == ("sh", "-c", START_UPDATE) and node is not None:
+        return updates.start(state, state.hosts[node], argv[4], argv[5])
     if tuple(argv) == DEFINE_INPUT:
         argv = ("virsh", "define", ElementTree.fromstring(stdin).findtext("name", ""))
     command = _COMMANDS.get(argv[0]) if argv else None

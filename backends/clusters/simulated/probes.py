@@ -13,6 +13,7 @@ import uuid
 from collections.abc import Callable, Collection, Iterable, Mapping
 from urllib.parse import urlsplit
 
+from backends.clusters.simulated import updates
 from backends.clusters.simulated.guests import find_guests, print_addresses, print_traffic
 from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage, State
 from backends.model.findings import Probe, ProbeResult
@@ -427,6 +428,7 @@ Membership information
 _ANSWERS: Mapping[str, Answer] = {
     "os-release": _os_release,
     "user": _user,
+    "update": updates.read,
     "capabilities": _capabilities,
     "devices": _devices,
     "domains": _domains,

@@ -87,6 +87,14 @@ class Activity(Struct):
         return replace(self, copy=copy(self.copy))
 
 
+class Update(Struct, frozen=True):
+    """An update command that was started on a node."""
+
+    command: str
+    began_at: float
+    boot: int
+
+
 class Host(Struct):
     """A node. `alive` and `libvirt_down` are its real state, the others are Pacemaker's view."""
 
@@ -129,6 +137,8 @@ class Host(Struct):
     """The domains that its libvirt keeps, and those that it would start at boot."""
     files: dict[str, str] = field(default_factory=dict)
     """The definitions that were written there, by path. Replaced as a whole, never changed."""
+    updates: dict[str, Update] = field(default_factory=dict)
+    """By the path of their log. Replaced as a whole, never changed."""
     clock_ahead_s: float = 0.0
     log_remarks: tuple[str, ...] = ()
     """What the script that reads its logs says besides, such as `denied corosync FILE`."""

@@ -12,6 +12,7 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import span_text
+from backends.model.update import is_update_process
 from backends.operations.core.guests import PROCESSES
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.evacuation.rules import describe_leftovers, on_node
@@ -53,8 +54,8 @@ async def boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | 
 
 
 async def require_empty(backend: Backend, node: str) -> None:
-    """Raises `Refused` if a guest runs on the node, also one that Pacemaker does not know, or if
-    that cannot be found out."""
+    """Raises `Refused` if a guest runs on the node, also one that Pacemaker does not know, if an
+    update is running there, or if that cannot be found out."""
     here = [vm.id for vm in on_node(backend.cluster, node)]
     if not here:
         facts = await backend.collect(node, [PROCESSES])
@@ -65,6 +66,8 @@ async def require_empty(backend: Backend, node: str) -> None:
                 f"not known whether a guest runs on {node}: its processes could not be listed"
                 f" ({why})"
             )
+        if any(map(is_update_process, output.lines)):
+            raise Refused(f"an update is still running on {node}", fix="wait until it has ended")
         here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
     if here:
         raise Refused(f"still running on {node}: {', '.join(here)}")

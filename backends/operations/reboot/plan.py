@@ -55,6 +55,7 @@ async def plan_rolling_reboot(
     nodes: Sequence[str] = (),
     *,
     command: tuple[str, ...] = REBOOT,
+    update: str = "",
     pauses: Collection[Pause] = (),
     restarted: Collection[str] = (),
     shut_down: Collection[str] = (),
@@ -68,6 +69,7 @@ async def plan_rolling_reboot(
 
     `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
+    `update`: a line of shell that runs on each node once it is empty.
     `protect`: each migration gets `on-fail=block`, so that no failure restarts its guest.
     The default `policy` does the same, where all VMs allow it.
     `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
@@ -96,6 +98,7 @@ async def plan_rolling_reboot(
         nodes=order,
         mark=mark,
         command=command,
+        update=update,
         pauses=tuple(dict.fromkeys(each.value for each in (*before, *pauses))),
         restarted=tuple(restarted),
         shut_down=tuple(shut_down),

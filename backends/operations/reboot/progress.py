@@ -14,12 +14,16 @@ from backends.journal.store import Journal, JournalEntry, Note, recognizes
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
+from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.rules import away_from
 
 GO_ON = "vmferry rolling-reboot --continue"
 GIVE_UP = "vmferry rolling-reboot --end"
+AFTER_FAILED_UPDATE = (
+    f"`{GO_ON}` runs the update again (with --skip-update it does not), `{GIVE_UP}` gives up"
+)
 
 
 class Mark(StrEnum):
@@ -29,6 +33,10 @@ class Mark(StrEnum):
     """Its `places` are those of all VMs, to which they return at the end of the turn."""
     PROMOTED = "promoted"
     """Its `places` are the instances of clones that were promoted when the turn began."""
+    UPDATING = "updating"
+    UPDATE_FAILED = "update failed"
+    UPDATED = "updated"
+    UPDATE_SKIPPED = "update skipped"
     REBOOTING = "rebooting"
     """It has the `boot_id` before the reboot."""
     REBOOTED = "rebooted"
@@ -110,6 +118,8 @@ def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
         state = node_state_text(known.state) if known is not None else "gone"
         here = some_of([vm.id for vm in on_node(cluster, name)])
         parts.append(f"{name} is {state}{here and f', with {here} on it'}")
+        if find_update_mark(entry.notes, name) is Mark.UPDATING:
+            parts.append("its update may still be running")
     if done:
         parts.append(f"{name_with_verb(done)} done")
     if waiting:
@@ -124,13 +134,33 @@ def result_text(cluster: Cluster, entry: JournalEntry) -> str:
     away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
     vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
     old = "".join(f"; {note.text}" for node in nodes for note in notes(entry, Mark.OUTDATED, node))
+    if skipped := [node for node in nodes if notes(entry, Mark.UPDATE_SKIPPED, node)]:
+        old += f"; the update of {all_of(skipped)} was skipped"
     return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}{old}"
 
 
 def reboot_of(entry: JournalEntry) -> RollingReboot:
     if not isinstance(intent := entry.intent, RebootIntent):
         raise Refused(f"{entry.path} does not say what is to be rebooted")
+    for note in reversed(entry.notes):
+        if note.update is not None:
+            return replace(intent.reboot, update=note.update)
     return intent.reboot
+
+
+def find_update_mark(noted: Sequence[Note], node: str) -> Mark | None:
+    """Return how far the update of a node has come; `None` if it was never started."""
+    marks = (Mark.UPDATING, Mark.UPDATE_FAILED, Mark.UPDATED, Mark.UPDATE_SKIPPED)
+    for note in reversed(noted):
+        if note.node == node and note.stage in marks:
+            return Mark(note.stage)
+    return None
+
+
+def is_update_due(entry: JournalEntry, node: str) -> bool:
+    """Return whether an update has to succeed before this node is rebooted."""
+    is_over = find_update_mark(entry.notes, node) in (Mark.UPDATED, Mark.UPDATE_SKIPPED)
+    return bool(reboot_of(entry).update) and not is_over
 
 
 def notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:

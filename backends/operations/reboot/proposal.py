@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
 from backends.analysis.moves.batches import with_history_cleared
 from backends.journal.intents import RebootIntent
-from backends.journal.store import JournalEntry
+from backends.journal.store import JournalEntry, Note
 from backends.model.change import Change
 from backends.model.errors import Refused
 from backends.model.overview import Editable, Fate, Row
 from backends.model.plan import Action, ActionKind
-from backends.model.reboot import Pause, Problem
+from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.run import make_change
@@ -24,7 +25,9 @@ from backends.operations.core.spec import OperationSpec
 from backends.operations.evacuation.rules import Outcome
 from backends.operations.reboot.progress import (
     GO_ON,
+    Mark,
     describe_nodes,
+    find_update_mark,
     homes,
     list_off,
     reboot_of,
@@ -44,10 +47,6 @@ from backends.operations.reboot.run import (
 NAME = "rolling reboot"
 _MOST_FAILOVER_WARNINGS = 4
 _DOING = "rebooting the nodes one after the other"
-_PAUSES = {
-    Pause.BEFORE.value: "vmferry pauses each time a node is empty",
-    Pause.AFTER.value: "vmferry pauses each time a node is back, still in standby",
-}
 RebootProposal = Proposal[RollingRebootPlan]
 
 
@@ -106,13 +105,29 @@ def _describe_order(plan: RollingRebootPlan, dc: str | None) -> str:
 
 
 async def propose_rest(
-    context: Context, on_queue: OnQueue = lambda _: None, *, accept_problems: bool = True
+    context: Context,
+    on_queue: OnQueue = lambda _: None,
+    *,
+    accept_problems: bool = True,
+    update: str | None = None,
+    skip_update: bool = False,
 ) -> RebootProposal:
     """Continue the one that has paused or stopped. Without `accept_problems`, those that are new
-    since its plan end it again. Raises `Refused`."""
+    since its plan end it again.
+
+    `update` replaces the update command. `skip_update`: the update that has failed is not repeated.
+    Raises `Refused`.
+    """
     backend, journal = context.backend, context.journal
     with lock_reboot(context) as entry:
-        plan = await plan_rest(backend, journal, entry)
+        failed = find_failed_update(entry)
+        if skip_update and failed is None:
+            raise Refused("no update has failed, so there is none to skip")
+        if update and not reboot_of(entry).update:
+            raise Refused("this rolling reboot has no update command to replace")
+        plan = await plan_rest(backend, journal, entry, update=update, skip_update=skip_update)
+        updates = tuple(_describe_open_update(entry, is_skipped=skip_update))
+        shown = _list_update_notes(entry)
         state = Remark(standing(backend.cluster, entry))
         places = homes(entry, plan.turns[0].node) if plan.turns else {}
         off = list_off(backend.cluster, plan.reboot, entry.notes)
@@ -122,6 +137,12 @@ async def propose_rest(
 
     async def carry_out(_: RebootProposal, run: Run) -> None:
         with lock_reboot(context) as entry:
+            if _list_update_notes(entry) != shown:
+                raise Refused("another vmferry has continued it since this plan was made")
+            if update:
+                entry.note(Mark.ACCEPTED, "another update command", update=update)
+            if skip_update:
+                entry.note(Mark.UPDATE_SKIPPED, "as confirmed", node=failed)
             await continue_rolling_reboot(
                 replace(run, entries=(entry,)),
                 on_queue,
@@ -136,7 +157,7 @@ async def propose_rest(
         draft,
         title="Continue the rolling reboot",
         label="Continue",
-        effects=(state, *draft.effects),
+        effects=(state, *updates, *draft.effects),
         rows=(*draft.rows, *later, *starts),
         warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
         not_checked=plan.unchecked,
@@ -147,6 +168,28 @@ async def propose_rest(
     proposal, names = await _complete_turns(draft), [row.vm for row in later]
     stopped = tuple(dict.fromkeys((*proposal.stopped, *names)))
     return replace(proposal, stopped=stopped, requested=(*proposal.requested, *names))
+
+
+def _list_update_notes(entry: JournalEntry) -> list[Note]:
+    return [each for each in entry.notes if each.update or each.stage == Mark.UPDATING]
+
+
+def find_failed_update(entry: JournalEntry) -> str | None:
+    """Return the node whose last update has failed, if there is one."""
+    for node in reboot_of(entry).nodes:
+        if find_update_mark(entry.notes, node) is Mark.UPDATE_FAILED:
+            return node
+    return None
+
+
+def _describe_open_update(entry: JournalEntry, *, is_skipped: bool) -> Iterator[Remark]:
+    for node in reboot_of(entry).nodes:
+        mark = find_update_mark(entry.notes, node)
+        if mark is Mark.UPDATING:
+            yield Remark(f"vmferry follows the update of {node}, and does not start it twice")
+        elif mark is Mark.UPDATE_FAILED:
+            fate = "is SKIPPED" if is_skipped else "runs again"
+            yield Remark(f"the update of {node} has failed, and {fate}", Level.CAUTION)
 
 
 async def propose_end(context: Context, *, start: bool = False) -> RebootProposal:
@@ -208,7 +251,8 @@ async def _complete_turns(draft: RebootProposal) -> RebootProposal:
     """Complete a draft whose evacuations wait for the backups that are running now."""
     if draft.actions:
         draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
-    return await complete(draft)
+    # However few the commands are, the plan has already named those that run on each node.
+    return replace(await complete(draft), main_commands=draft.main_commands)
 
 
 def _draft(
@@ -233,7 +277,7 @@ def _draft(
         has_checklist=True,
         turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
         commands=plan.commands,
-        main_commands=tuple(command for command in plan.commands if command.node),
+        main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
         actions=actions,
         effects=tuple(_effects(plan)),
         rows=(*staying, *list_downtimes(plan)),
@@ -281,12 +325,23 @@ def _list_net_moves(turn: Turn) -> Iterator[Action]:
 
 
 def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
+    if plan.turns:
+        yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
         yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")
-    yield from (Remark(text) for pause, text in _PAUSES.items() if pause in plan.reboot.pauses)
-    if plan.reboot.protect:
-        yield Remark("If a migration fails, the VM keeps running.")
+
+
+def _list_stages(reboot: RollingReboot) -> Iterator[str]:
+    if reboot.update:
+        yield f"`{reboot.update}`"
+    if Pause.BEFORE in reboot.pauses:
+        yield "pause"
+    if reboot.command:
+        yield f"`{shlex.join(reboot.command)}`"
+    if Pause.AFTER in reboot.pauses:
+        yield "pause"
+    yield "VMs return"
 
 
 def _describe(intent: RebootIntent) -> str:

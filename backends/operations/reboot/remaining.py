@@ -12,6 +12,7 @@ from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import Command
 from backends.model.replace import replace
+from backends.model.update import start_update
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.steps import require_node
@@ -22,10 +23,18 @@ from backends.operations.reboot.own_node import (
     reboot_warnings,
 )
 from backends.operations.reboot.plan import make_turn, plan_turn
-from backends.operations.reboot.progress import Mark, accepted_problems, homes, notes, reboot_of
+from backends.operations.reboot.progress import (
+    Mark,
+    accepted_problems,
+    homes,
+    is_update_due,
+    notes,
+    reboot_of,
+)
 from backends.operations.reboot.protection import unprotecting
 from backends.operations.reboot.readiness import ask_shutdown, find_problems, require_in_service
 from backends.operations.reboot.rules import RollingRebootPlan, Turn, in_order, rebooted, way_home
+from backends.operations.reboot.update import name_current_log
 
 
 def nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
@@ -100,36 +109,47 @@ async def plan_start(backend: Backend, journal: Journal, vm: str) -> PredictedCh
     return predicted.objection or predicted
 
 
-async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> RollingRebootPlan:
+async def plan_rest(
+    backend: Backend,
+    journal: Journal,
+    entry: JournalEntry,
+    *,
+    update: str | None = None,
+    skip_update: bool = False,
+) -> RollingRebootPlan:
     """What is left of the turn that has begun, or the next turn. The turns after it are planned
     when they come: until then a node may be missing.
 
     Its `problems` are those that the operator has not confirmed. There are none while the node is
     out of service: then the cluster cannot be compared with what it was before. Raises `Refused`
-    if the turn cannot begin.
+    if the turn cannot begin. `update`, `skip_update`: see `propose_rest`.
     """
     cluster, reboot = await backend.settled(), reboot_of(entry)
     left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
     # Asked again: an earlier version has not noted it, and nodes may share a home directory.
     own = await find_own_node(backend, reboot.nodes)
-    reboot = replace(reboot, own_node=own.name)
+    reboot = replace(reboot, own_node=own.name, update=update or reboot.update)
     left = nodes_left(cluster, entry, own.name)
     if not left:
         last = await unprotecting(backend, entry)
         return RollingRebootPlan(reboot, (), left_out, {}, last=last)
     node, known = left[0], accepted_problems(entry)
+    updates = is_update_due(entry, node) and not skip_update
     found = await find_problems(backend, node) if require_node(cluster, node).can_host else None
     if found is not None and not notes(entry, Mark.REBOOTED, node):
         await backend.wait_for_answer()
         require_in_service(backend, node, reboot)
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
-        turn = make_turn(cluster, whole, reboot, done, homes(entry, node))
+        of_turn = reboot if updates else replace(reboot, update="")
+        turn = make_turn(cluster, whole, of_turn, done, homes(entry, node))
     else:
         rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
+        if updates:
+            rest.insert(0, start_update(node, reboot.update, name_current_log(entry, node)))
         turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
     due = left if commands.reboot(node, reboot.command) in turn.commands else left[1:]
-    is_next = node in due and is_emptied(cluster, entry, node)
+    is_next = (node in due or updates) and is_emptied(cluster, entry, node)
     unchecked = (await ask_shutdown(backend, node)).unchecked if is_next else ()
     return RollingRebootPlan(
         reboot,

@@ -24,6 +24,7 @@ from backends.model.overview import Row
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
+from backends.model.update import name_log, start_update
 from backends.operations.change.proofs import is_meant_to_stop
 from backends.operations.change.vms import start_step, stop_step
 from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome, on_node
@@ -249,6 +250,8 @@ def turn_commands(
     for vm in shut_down:
         yield stop_step(vm).command
     yield from plan.commands(WAY, allow_reboot=True)
+    if reboot.update:
+        yield start_update(plan.node, reboot.update, name_log(reboot.mark, plan.node))
     if reboot.command:
         yield build_commands.reboot(plan.node, reboot.command)
     yield from reboot.starts_on(plan.node)

@@ -62,11 +62,14 @@ from backends.operations.reboot.own_node import (
 )
 from backends.operations.reboot.plan import plan_turn
 from backends.operations.reboot.progress import (
+    AFTER_FAILED_UPDATE,
     GIVE_UP,
     GO_ON,
     Mark,
     accepted_problems,
+    find_update_mark,
     homes,
+    is_update_due,
     list_off,
     name_with_verb,
     notes,
@@ -107,6 +110,7 @@ from backends.operations.reboot.rules import (
     start_there,
     why_not_now,
 )
+from backends.operations.reboot.update import NodeUpdate
 from backends.operations.rescue.supervision import supervise
 from backends.operations.unstandby import end_standby
 
@@ -246,9 +250,12 @@ class _Round:
             steps += [first] if first is not None and first not in error.text else []
         before = "".join(f"{step}; then " for step in steps)
         stopped = f"the rolling reboot has stopped{f' at {node}' if node else ''}"
+        go_on = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
+        if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
+            go_on = AFTER_FAILED_UPDATE
         raise WorkflowFailed(
             f"{with_reason(stopped, error.text)}. Now {standing(cluster, self._entry)}",
-            fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
+            fix=f"{before}{go_on}",
         ) from error
 
     def _say_paused(self, node: str, pause: Pause) -> None:
@@ -285,6 +292,9 @@ class _Round:
         if not notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
                 await self._empty(node)
+                if is_update_due(self._entry, node):
+                    # An update may restart the node's storage or corosync, as a reboot does.
+                    await NodeUpdate(self._run, node).run(partial(self._require_spare, node))
                 if self._pauses(node, Pause.BEFORE):
                     return Pause.BEFORE
                 await self._send_reboot(node)
@@ -376,10 +386,8 @@ class _Round:
             restarting = self._reboot.shut_down  # A resumed run has no proposal that names them.
             await make_change(replace(run, restarting=restarting), change, confirmed=confirmed)
 
-    async def _send_reboot(self, node: str) -> None:
-        """Reboot the node, if nothing runs there and the cluster can spare it."""
-        if not self._reboot.command:
-            return
+    async def _require_spare(self, node: str) -> None:
+        """Raise `Refused` unless nothing runs on the node, and the cluster can spare it."""
         backend = self._backend
         examined = backend.cluster
         await wait_until_dispensable(backend, node, self._report, self._unchecked)
@@ -387,6 +395,12 @@ class _Round:
         await wait_until_in_service(backend, node, self._reboot)
         require_as_examined(backend, node, self._reboot, examined)
         await require_empty(backend, node)
+
+    async def _send_reboot(self, node: str) -> None:
+        if not self._reboot.command:
+            return
+        backend = self._backend
+        await self._require_spare(node)
         before = await require_boot_id(backend, node)
         self._say_step(f"rebooting {node}", TurnStep(node))
         if before == backend.own_boot_id():

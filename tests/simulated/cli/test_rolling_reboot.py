@@ -41,6 +41,7 @@ class Plan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     nodes: list[Turn]
     left_out: list[LeftOut]
+    update: str | None
     later: list[str]
     problems: list[str]
     eta_s: float | None

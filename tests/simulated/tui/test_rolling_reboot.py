@@ -55,7 +55,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     assert "protected by on-fail=block" in text(proposal)
     for key, said in {
         "n": "--node charlie",
-        "e": "vmferry pauses each time a node is back",
+        "e": "`reboot` → pause",
     }.items():
         [switch] = [each for each in proposal.switches if each.key == key]
         assert (said in text(proposal), switch.on) == (key == "n", False)

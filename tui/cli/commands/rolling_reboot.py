@@ -63,6 +63,8 @@ class _RebootOptions(Struct, frozen=True):
     restarted: tuple[str, ...]
     shut_down: tuple[str, ...]
     protect: bool
+    update: str | None
+    """`None`: that of the configuration."""
 
 
 @click.command(
@@ -72,6 +74,7 @@ class _RebootOptions(Struct, frozen=True):
     examples={
         "vmferry rolling-reboot --dry-run": "Show the order, and which VM goes where",
         "vmferry rolling-reboot bravo charlie": "Reboot two nodes, the DC last",
+        "vmferry rolling-reboot --update 'dnf -y upgrade'": "Update each node once it is empty",
         "vmferry rolling-reboot --outdated": "Reboot the nodes that have a new kernel or QEMU",
         "vmferry rolling-reboot --restart db1 --yes": "Accept that db1 cannot migrate live",
         "vmferry rolling-reboot --no-reboot": "Empty each node in turn, and wait for manual work",
@@ -84,6 +87,13 @@ class _RebootOptions(Struct, frozen=True):
     is_flag=True,
     help="Only nodes where the installed kernel or QEMU is newer than the running one.",
 )
+@click.option(
+    "--update",
+    metavar="COMMAND",
+    help="Runs in sh on each empty node, as root and without input. If it fails, the node is not "
+    "rebooted. Default: `update` of the configuration.",
+)
+@click.option("--no-update", is_flag=True, help="Do not run the configured update command.")
 @click.option(
     "--reboot",
     "command",
@@ -122,6 +132,9 @@ class _RebootOptions(Struct, frozen=True):
     "--allow-reboot", is_flag=True, help="The same as --restart for each VM that needs it."
 )
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")
+@click.option(
+    "--skip-update", is_flag=True, help="With --continue: do not repeat the update that has failed."
+)
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
 @click.option("--start", is_flag=True, help="With --end: start the VMs that were shut down.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
@@ -136,6 +149,9 @@ def rolling_reboot(
     session: Session,
     nodes: tuple[str, ...],
     outdated: bool,
+    update: str | None,
+    no_update: bool,
+    skip_update: bool,
     command: str,
     no_reboot: bool,
     pause: str | None,
@@ -160,17 +176,26 @@ def rolling_reboot(
     rebooted; then its VMs return. Fencing and high availability stay on. A node with a VM that
     cannot migrate live is left out, unless --restart or --shut-down names that VM.
 
+    With --update, each empty node is updated first. An update keeps running if vmferry ends, and
+    --continue follows it again.
+
     Before each node, audit and doctor run again. If anything goes wrong, the rolling reboot stops
     there and leaves everything as it is. --continue resumes it, even after a lost connection.
 
     If vmferry runs on one of the nodes, that node comes last, after the DC. Its reboot ends
     vmferry: run --continue there once it is back.
     """
-    others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect)
+    others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect, no_update)
     if (go_on or end) and any(others):
         raise click.UsageError("--continue and --end take no NODE, and none of the other options")
     if start and not end:
         raise click.UsageError("--start needs --end")
+    if skip_update and (end or not go_on):
+        raise click.UsageError("--skip-update needs --continue")
+    if update is not None and (no_update or end):
+        raise click.UsageError("--update cannot be combined with --no-update or --end")
+    if update is not None and not update.strip():
+        raise click.UsageError("--update needs a command; to run none, use --no-update")
     words = () if no_reboot else _words(command)
     given = ChangeOptions(
         yes,
@@ -182,12 +207,15 @@ def rolling_reboot(
         allow_state_loss,
         allow_overfill,
     )
-    if go_on or end:
-        return invoke(
-            session, given, "rolling-reboot", partial(_end, start=start) if end else _continue
-        )
+    if end:
+        return invoke(session, given, "rolling-reboot", partial(_end, start=start))
+    if go_on:
+        rest = partial(_continue, update=update, skip_update=skip_update)
+        return invoke(session, given, "rolling-reboot", rest)
     pauses = _PAUSES.get(pause or "", ())
-    requested = _RebootOptions(nodes, outdated, words, pauses, restarted, shut_down, protect)
+    requested = _RebootOptions(
+        nodes, outdated, words, pauses, restarted, shut_down, protect, "" if no_update else update
+    )
     return invoke(session, given, "rolling-reboot", partial(_begin, requested))
 
 
@@ -209,6 +237,8 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
             fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         )
     await cli.prepare()
+    if requested.update is None:
+        requested = replace(requested, update=cli.target.update)
     if requested.outdated:
         reasons = await outdated_nodes(backend, requested.nodes)
         for node, why in reasons.items():
@@ -242,6 +272,7 @@ async def _plan(
         context.backend,
         requested.nodes,
         command=requested.command,
+        update=requested.update or "",
         pauses=requested.pauses,
         restarted=[await identify_vm(context.backend, vm) for vm in requested.restarted],
         shut_down=[await identify_vm(context.backend, vm) for vm in requested.shut_down],
@@ -277,13 +308,16 @@ def _report_if_over(cli: Invocation) -> bool:
     return True
 
 
-async def _continue(cli: Invocation) -> None:
+async def _continue(cli: Invocation, *, update: str | None, skip_update: bool) -> None:
     """With --yes, problems that are new since the plan are not accepted: they end it again."""
     if _report_if_over(cli):
         return
     with lock_reboot(cli.context):
         await cli.prepare()
-    await _offer(cli, await propose_rest(cli.context, accept_problems=not cli.given.yes))
+    proposal = await propose_rest(
+        cli.context, accept_problems=not cli.given.yes, update=update, skip_update=skip_update
+    )
+    await _offer(cli, proposal)
 
 
 async def _end(cli: Invocation, *, start: bool) -> None:
@@ -308,13 +342,18 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
 
     document, subject = plan_document(plan) | eta_document(proposal), _subject(backend, journal)
     await cli.offer(
-        proposal, document, subject, left_behind=_left_behind, require_complete=require_all
+        proposal,
+        document,
+        subject,
+        left_behind=partial(_left_behind, plan),
+        require_complete=require_all,
     )
 
 
-def _left_behind(_last: Progress) -> str:
+def _left_behind(plan: RollingRebootPlan, _last: Progress) -> str:
+    running = "migrations and updates" if plan.reboot.update else "migrations"
     return (
-        "interrupted: everything stays as it is, and running migrations continue. "
+        f"interrupted: everything stays as it is, and running {running} continue. "
         f"`{GO_ON}` resumes the rolling reboot"
     )
 

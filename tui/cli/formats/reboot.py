@@ -28,6 +28,7 @@ def plan_document(plan: RollingRebootPlan) -> dict[str, object]:
             {"node": node, "why": why, "undecided": list(plan.undecided.get(node, ()))}
             for node, why in plan.left_out.items()
         ],
+        "update": plan.reboot.update or None,
         "later": list(plan.later),
         "problems": [each.text for each in plan.problems],
     }

@@ -22,6 +22,7 @@ from backends.model.replace import replace
 from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow
 from backends.operations.runner import require_possible, run_proposal
+from tui.cli.config import Target
 from tui.cli.context import run
 from tui.cli.formats.proposal import proposal_document, show_proposal
 from tui.cli.runner.consent import first_choice, obtain_consent
@@ -44,6 +45,7 @@ class Invocation(Struct, frozen=True):
     context: Context
     printer: ProgressPrinter
     given: ChangeOptions
+    target: Target
 
     @property
     def backend(self) -> Backend:
@@ -133,7 +135,7 @@ def invoke(
         await _open(context.backend, printer, wait_s)
         try:
             await context.backend.with_domains()
-            await body(Invocation(context, printer, given))
+            await body(Invocation(context, printer, given, target))
         finally:
             await context.backend.close()
 
