@@ -328,6 +328,8 @@ class VM(msgspec.Struct, frozen=True):
     Pacemaker has recorded. Otherwise empty."""
     missing: bool = False
     """Whether libvirt on its node answers, and does not have its guest."""
+    stickiness: int | None = None
+    """Its `resource-stickiness`; in a group, that of all members."""
     is_stuck: bool = False
     """Whether a move has to lower its stickiness, which is INFINITY."""
     pause_reason: PauseReason | None = None

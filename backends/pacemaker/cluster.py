@@ -313,6 +313,7 @@ def _build_vm(
         locked_to=resource.locked_to if resource is not None else None,
         migration_speed_bytes_per_s=vm.migration_speed_bytes_per_s,
         history=cib.history.get(vm.id, ()),
+        stickiness=vm.stickiness,
         is_stuck=vm.group is None and vm.stickiness >= INFINITY,
         obstacles=(
             *cib.obstacles.of(vm.id, places),

@@ -109,7 +109,7 @@ async def time_plan(node_count: int, vm_count: int) -> Row:
         with TemporaryDirectory() as folder:
             async with UnevenBackend(cib) as backend:
                 began = _cpu_s()
-                moves = await plan_balance(Context(backend, Journal(Path(folder)), Report(())))
+                moves, _ = await plan_balance(Context(backend, Journal(Path(folder)), Report(())))
                 ours.append((planned := _cpu_s()) - began)
                 environment = {**os.environ, "CIB_shadow_dir": folder}
                 await asyncio.to_thread(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from backends.analysis.moves.imbalance import NoBalance
 from backends.model.cluster import Cluster
-from backends.operations.move.balance import propose_balance, why_no_balance
+from backends.operations.move.balance import propose_balance
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
@@ -43,9 +44,11 @@ class BalanceAction:
         async def make(_variant: int) -> Confirmation:
             self._queue.require_free()
             proposal = await propose_balance(editor.context)
-            if proposal is None:
-                why = why_no_balance(self._runner.backend.cluster)
-                return Confirmation((plain(f"Nothing to do: {why}."),))
+            if isinstance(proposal, NoBalance):
+                lines = [f"Nothing to do: {proposal.why}."]
+                if proposal.fix:
+                    lines.append(f"Fix: {proposal.fix}.")
+                return Confirmation(tuple(map(plain, lines)))
             return editor.dialog(proposal, self._queue.enqueue)
 
         self._runner.propose("Balance the nodes", make)

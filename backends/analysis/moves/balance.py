@@ -105,6 +105,12 @@ def is_even(cluster: Cluster) -> bool:
     return _is_within(_read_loads(cluster).values(), EVEN_ENOUGH)
 
 
+def find_most_loaded(cluster: Cluster) -> str:
+    """Return the node of an uneven cluster that most needs to lose a VM."""
+    loads = _read_loads(cluster)
+    return max(loads, key=lambda name: (loads[name].cpu > _HOT, loads[name].memory))
+
+
 def _is_within(loads: Collection[_Load], spread: float) -> bool:
     memory = [each.memory for each in loads] or [0]
     cpu = [each.cpu for each in loads if each.node.cpu_percent is not None] or [0]

@@ -249,6 +249,7 @@ def vm_of(state: State, guest: Guest) -> VM:
         id=guest.id,
         state=VMState.UNKNOWN if is_missing and recorded is VMState.RUNNING else recorded,
         missing=is_missing,
+        stickiness=state.stickiness,
         pause_reason=guest.pause_reason if recorded is VMState.PAUSED else None,
         domain=guest.domain,
         node=node,

@@ -30,6 +30,7 @@ from backends.operations.core.protection import protections, with_on_fail_block
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import STUCK_AFTER_S, require_node, require_vm, settled
 from backends.operations.core.waiter import Waiter
+from backends.operations.evacuation.goal import EmptyNode
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     EvacuationPlan,
@@ -40,8 +41,11 @@ from backends.operations.evacuation.rules import (
     with_misfits,
     with_risks,
 )
-from backends.operations.evacuation.targets import TargetChooser
-from backends.operations.move.targets import predict_moves, reject_moves, why_harmful
+from backends.operations.move.planner import (
+    FixedTargets,
+    MovePlanner,
+    why_harmful,
+)
 
 _NOT_NOW = {
     NodeState.STANDBY: "it is already in standby",
@@ -77,9 +81,10 @@ async def plan_evacuation(
         cluster = with_on_fail_block(cluster, [vm.id for vm in on_node(cluster, node)])
     standby = await predict_side_effects(backend, [commands.standby(node, on=True)])
     report = report or doctor.Report(())
-    chosen = await TargetChooser(backend, cluster, node, standby, report, edits).choose(wished)
-    targets = chosen.live
-    moves = await predict_moves(backend, targets)
+    planner = MovePlanner(backend)
+    goal = EmptyNode(planner, cluster, node, standby, report, edits)
+    accepted = await planner.plan(goal, trusted=await goal.find_candidates(wished))
+    targets, moves = accepted.targets, accepted.actions
     arriving = {each.resource for each in moves if each.target == node != each.source}
     if newcomers := {*filter(cluster.vm, arriving)} - {each.resource for each in standby}:
         standby += await _predict_stops(backend, node, targets, newcomers)
@@ -87,11 +92,11 @@ async def plan_evacuation(
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
-    plan = with_misfits(adjust_evacuation(cluster, plan, report, time.time()), chosen.misfits)
+    plan = with_misfits(adjust_evacuation(cluster, plan, report, time.time()), goal.misfits)
     left_out = {
         vm.id: "you left it out" for vm in on_node(cluster, node) if vm.id in edits.left_out
     }
-    if staying := {**chosen.refused, **left_out}:
+    if staying := {**goal.explain_refused_edits(targets), **left_out}:
         return with_risks(cluster, await _leave_behind(backend, plan, staying))
     return plan
 
@@ -130,7 +135,8 @@ async def _leave_behind(
         return f"its move would take {all_of(along)} along" if along else None
 
     targets = {move.vm: move.node for move in plan.moves if move.vm not in staying}
-    reasons = {**staying, **await reject_moves(backend, targets, why_not)}
+    accepted = await MovePlanner(backend).plan(FixedTargets(targets, why_not))
+    reasons = {**staying, **accepted.rejected}
     vms = tuple(
         replace(
             each,
@@ -144,8 +150,7 @@ async def _leave_behind(
         else each
         for each in plan.vms
     )
-    moving = {vm: node for vm, node in targets.items() if vm not in reasons}
-    return replace(plan, vms=vms, by_moves=await predict_moves(backend, moving))
+    return replace(plan, vms=vms, by_moves=accepted.actions)
 
 
 async def wait_until_plannable(

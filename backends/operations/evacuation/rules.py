@@ -258,7 +258,7 @@ def make_evacuation_plan(
     stops += [action for action in standby if stops_guest(cluster, action)]
     planned = {action.resource: action for action in (*standby, *stops)}
     here = [vm.id for vm in on_node(cluster, node)]
-    names = dict.fromkeys((*here, *stopped_guests(cluster, (*standby, *moves))))
+    names = dict.fromkeys((*targets, *here, *stopped_guests(cluster, (*standby, *moves))))
     vms = [vm for vm in map(cluster.vm, names) if vm is not None]
     plan = EvacuationPlan(
         node=node,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shlex
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
-from itertools import takewhile
 
 from msgspec import Struct
 
@@ -19,7 +18,7 @@ from backends.model import findings as doctor
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Verdict, VerdictKind
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
-from backends.operations.move.targets import preview_targets
+from backends.operations.move.planner import FixedTargets, MovePlanner, why_harmful
 from backends.operations.reboot.readiness import let_pass
 from backends.operations.reboot.rules import away_from
 
@@ -95,10 +94,16 @@ class ReturnOfVMs(Struct, frozen=True):
         if any(verdict.kind is VerdictKind.NO_ROOM for verdict in verdicts):
             await let_pass(self.backend, MEASURED_WITHIN_S)
             verdicts = await self._verdicts(wave)
-        live = list(takewhile(lambda verdict: verdict.kind is VerdictKind.LIVE, verdicts))
-        self._require_confirmed(verdicts[0])
-        await self.move([Move(v.vms[0], v.node, v.kind, v.reboots) for v in live or verdicts[:1]])
-        return live == verdicts
+        live = {each.vms[0]: each.node for each in verdicts if each.kind is VerdictKind.LIVE}
+        goal = FixedTargets(live, partial(why_harmful, self.backend.cluster))
+        targets = (await MovePlanner(self.backend).plan(goal)).targets
+        if targets:
+            await self.move([Move(vm, node, VerdictKind.LIVE) for vm, node in targets.items()])
+            return targets == wave
+        first = verdicts[0]
+        self._require_confirmed(first)
+        await self.move([Move(first.vms[0], first.node, first.kind, first.reboots)])
+        return False
 
     def _require_confirmed(self, verdict: Verdict) -> None:
         impossible = verdict.kind in (VerdictKind.NO_ROOM, VerdictKind.REFUSED)
@@ -113,7 +118,8 @@ class ReturnOfVMs(Struct, frozen=True):
 
     async def _verdicts(self, targets: Mapping[str, str]) -> list[Verdict]:
         """On each of these moves by itself, in their order."""
-        return [*map(self._advised, (await preview_targets(self.backend, targets)).values())]
+        verdicts = await MovePlanner(self.backend).preview(targets)
+        return [*map(self._advised, verdicts.values())]
 
     def _advised(self, verdict: Verdict) -> Verdict:
         return adjust_verdict(self.backend.cluster, verdict, self.findings)

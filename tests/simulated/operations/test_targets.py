@@ -1,14 +1,19 @@
 """Where evacuation, failback and balance send VMs when memory is short or the operator chooses."""
 
+import pytest
+
+from backends.analysis.moves.footprint import occupied_bytes
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.overview import PlanEdits
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.move.balance import plan_balance
+from backends.operations.move.balance import plan_balance, propose_balance
+from backends.operations.move.returns import plan_returns
 from backends.operations.unstandby import find_returns
 from support.cli.scene import calm, on
+from support.operations.staged import StagedCluster
 from support.virtual_clock import virtually
 from support.workflow_helpers import confirm_and_run
 
@@ -87,6 +92,37 @@ async def test_balance_moves_no_vm_that_would_have_to_be_throttled(journal):
             for vm in busy:
                 backend.world.guest(vm).dirty_rate_bytes_per_s = 4 * GiB
             await leave_free(backend, alpha=1)
-            moved = [each.vms[0] for each in await plan_balance(Context(backend, journal))]
+            verdicts, _ = await plan_balance(Context(backend, journal))
+            moved = [each.vms[0] for each in verdicts]
         assert (moved or busy) and not {*moved} & {*busy}
         busy = moved
+
+
+@pytest.mark.parametrize(
+    ("trait", "value", "obstacle", "cure"),
+    [
+        ("allow_migrate", False, "cannot migrate live", "vmferry fix"),
+        ("dirty_rate_bytes_per_s", 4 * GiB, "too busy", "when it is idle"),
+        ("preferences", {"alpha": 1000}, "back to alpha", "vmferry why"),
+    ],
+)
+async def test_balance_names_its_obstacle_and_the_cure(journal, trait, value, obstacle, cure):
+    backend = StagedCluster(vms=4)
+    for guest in backend.world.state.on("alpha"):
+        guest.memory_bytes = 8 * GiB
+        setattr(guest, trait, value)
+        backend.world.state.touch(guest)
+    async with backend:
+        await backend.advance(2)
+        await leave_free(backend, alpha=1)
+        answer = await propose_balance(Context(backend, journal))
+    assert obstacle in answer.why and cure in answer.fix
+
+
+async def test_evacuation_and_failback_begin_with_the_largest_vm(journal):
+    async with calm(0) as backend:
+        leaving = targets_of(await plan_evacuation(backend, "charlie"))
+        returns = await plan_returns(Context(backend, journal), dict(sorted(leaving.items())))
+    for vms in (leaving, returns.verdicts):
+        sizes = [occupied_bytes(backend.cluster.vm(vm)) for vm in vms]
+        assert len({*sizes}) > 1 and sizes == sorted(sizes, reverse=True)

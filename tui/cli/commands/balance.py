@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import click
 
-from backends.operations.move.balance import propose_balance, why_no_balance
+from backends.analysis.moves.imbalance import NoBalance
+from backends.operations.move.balance import propose_balance
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
@@ -34,8 +35,10 @@ def balance(session: Session, given: ChangeOptions) -> int:
 async def _balance(cli: Invocation) -> None:
     await cli.prepare()
     proposal = await propose_balance(cli.context)
-    if proposal is None:
-        cli.report_needless(vms_subject(cli.backend, ()), why_no_balance(cli.backend.cluster))
+    if isinstance(proposal, NoBalance):
+        cli.report_needless(vms_subject(cli.backend, ()), proposal.why)
+        if proposal.fix:
+            cli.printer.print_text(f"fix: {proposal.fix}")
         return
     subject = vms_subject(cli.backend, [each.resource for each in proposal.actions])
     await cli.offer(

@@ -134,13 +134,15 @@ async def test_vm_that_starts_in_the_freed_room_is_named_as_stopped_by_the_stand
 
 
 async def test_target_that_the_scheduler_rejects_in_the_end_is_not_planned(backend, monkeypatch):
-    simulate = backend.simulate
+    simulate = backend.simulate_states
 
-    async def restart_on_charlie(commands):
-        actions = await simulate(commands)
-        return [replace(a, kind=ActionKind.MOVE) if a.target == "charlie" else a for a in actions]
+    async def restart_on_charlie(steps):
+        return [
+            [replace(a, kind=ActionKind.MOVE) if a.target == "charlie" else a for a in actions]
+            for actions in await simulate(steps)
+        ]
 
-    monkeypatch.setattr(backend, "simulate", restart_on_charlie)
+    monkeypatch.setattr(backend, "simulate_states", restart_on_charlie)
     assert not (await plan_evacuation(backend, "alpha", failing_to("bravo"))).moves
 
 
