@@ -15,7 +15,15 @@ from urllib.parse import urlsplit
 
 from backends.clusters.simulated import updates
 from backends.clusters.simulated.guests import find_guests, print_addresses, print_traffic
-from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage, State
+from backends.clusters.simulated.state import (
+    HOST_OVERHEAD_BYTES,
+    LIBVIRT,
+    QEMU,
+    Guest,
+    Host,
+    Stage,
+    State,
+)
 from backends.model.findings import Probe, ProbeResult
 from backends.model.quoting import escaped
 from backends.pacemaker.quorum import QUORUM, majority
@@ -349,7 +357,8 @@ def _link_speeds(state: State, host: Host, _probe: Probe) -> str:
 
 
 def _memory(state: State, host: Host, _probe: Probe) -> str:
-    used = sum(guest.resident_bytes for guest in state.on(host.name))
+    resident = sum(guest.resident_bytes for guest in state.on(host.name))
+    used = min(host.memory_bytes, resident + HOST_OVERHEAD_BYTES)
     total, free = host.memory_bytes >> 10, (host.memory_bytes - used) >> 10
     return f"MemTotal:       {total} kB\nMemFree:        {free} kB\nMemAvailable:   {free} kB\n"
 

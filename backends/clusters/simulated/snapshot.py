@@ -13,10 +13,10 @@ from backends.clusters.simulated import resources
 from backends.clusters.simulated.cib import list_meta_sets
 from backends.clusters.simulated.operations import SETUP_S
 from backends.clusters.simulated.state import (
+    HOST_OVERHEAD_BYTES,
     IN_FLIGHT,
     LIBVIRT,
     QEMU,
-    GiB,
     Guest,
     Host,
     Location,
@@ -50,7 +50,6 @@ from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
 
-_OVERHEAD_BYTES = 3 * GiB
 _OVERHEAD_PERCENT = 2
 _PHASES = {
     Stage.REQUESTED: Phase.REQUESTED,
@@ -187,7 +186,7 @@ def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
     """A node. CPU and memory are known only if its libvirt answers."""
     seen = host.alive and host.libvirt_down is None
     percent = min(100, work // host.cpus + _OVERHEAD_PERCENT)
-    used = min(host.memory_bytes, memory_bytes + _OVERHEAD_BYTES)
+    used = min(host.memory_bytes, memory_bytes + HOST_OVERHEAD_BYTES)
     return Node(
         name=host.name,
         id=host.id,

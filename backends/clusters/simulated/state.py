@@ -29,6 +29,8 @@ from backends.model.replace import replace
 GiB = 1 << 30
 MiB = 1 << 20
 
+HOST_OVERHEAD_BYTES = 3 << 30
+"""The memory that a node uses without any guest."""
 LIBVIRT, QEMU = "9.0.0", "7.2.22"
 """The versions of Debian 12, which all nodes run."""
 
