@@ -35,6 +35,8 @@ _COMMANDS = {
     "Clean up failures": ("cleanup",),
     "Probe again": ("refresh",),
     "Confirm fencing": ("confirm-fencing", "fence", "stonith"),
+    "End standby": ("failback",),
+    "Move VMs back": ("failback",),
     "Resources": ("fence", "stonith"),
     "Events": ("since",),
     "VMs": ("status",),

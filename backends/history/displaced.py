@@ -1,64 +1,115 @@
-"""Find the VMs that had to leave a node, in the scheduler's recorded inputs."""
+"""Read from Pacemaker's records which VMs had to leave a node, and whether they can tell."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Sequence
 from itertools import pairwise
 
+from backends.aio.threads import run_in_thread
+from backends.history.gaps import begins_with_first_input, list_overwritten
+from backends.history.homes import Trace, is_in_service, is_missing, list_hosts, trace_vms
 from backends.history.inputs.partitions import of_the_cluster
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
-from backends.history.timeline.vm_events import active_on
-from backends.model.cluster import LOST, NodeState
-from backends.model.errors import Refused, VmferryError
+from backends.model.cluster import NodeState
+from backends.model.errors import VmferryError
 from backends.model.plan import Transition
+from backends.model.text import all_of, moment_text
+from backends.pacemaker.xml import parse
 
-_MOST_FILES = 200
+DEPTHS = (200, 1000)
+"""How many of the newest inputs are read: at first, and if those do not reach back far enough."""
+
+_NO_INPUTS = "configuration/crm_config//nvpair[@name='pe-input-series-max'][@value='0']"
 
 
-async def read_displaced(record: ClusterHistory, node: str) -> tuple[str, ...]:
-    """Return `list_displaced` for the newest inputs. Raises `Refused` if it finds no VM while
-    records or the scheduler are out of reach."""
+async def read_displaced(record: ClusterHistory, node: str) -> tuple[Trace, str | None]:
+    """Return what the records show of the node's VMs, and why that may be incomplete. Raises what
+    `ClusterHistory.ready` raises."""
     await record.ready()
-    newest = record.files[-_MOST_FILES:]
-    inputs = await record.span(newest[0].at) if newest else ()
+    for depth in DEPTHS:
+        files = record.files[-depth:]
+        inputs = of_the_cluster([*await record.read(files), await record.present()])
+        decisions, unanswered = await _replay_before_losses(record, inputs, node)
+        trace = await run_in_thread(trace_vms, inputs, node, decisions)
+        is_all = len(files) == len(record.files)
+        if is_all or _shows_beginning(inputs, node, trace):
+            break
+    return trace, _find_gap(record, inputs, node, trace, is_all=is_all) or unanswered
+
+
+async def _replay_before_losses(
+    record: ClusterHistory, inputs: Sequence[TransitionInput], node: str
+) -> tuple[dict[str, Transition], str | None]:
+    """Return the last decision before each time that VMs have vanished with the node's history,
+    and a reason if one is not known."""
     decisions: dict[str, Transition] = {}
-    doubt = None
-    for last, each in pairwise(of_the_cluster(inputs)):
-        if each.nodes.get(node) in LOST and last.nodes.get(node) not in LOST:
+    unanswered = None
+    for last, each in pairwise(inputs):
+        may_be_fenced = not is_in_service(each, node) or last.dc == node != each.dc
+        if not (is_in_service(last, node) and may_be_fenced):
+            continue
+        if any(is_missing(each, vm) for vm in each.cib.vms):
             try:
                 decisions[last.name] = await record.decided(last)
             except VmferryError:
-                doubt = f"the scheduler could not replay {last.name}"
+                unanswered = f"the scheduler could not replay {last.name}"
+    return decisions, unanswered
+
+
+def _shows_beginning(inputs: Sequence[TransitionInput], node: str, trace: Trace) -> bool:
+    """Return whether the inputs show the node in normal use before its VMs last had to leave."""
+    before = inputs[: trace.last_absence or 0]
+    return any(is_in_service(each, node) for each in before)
+
+
+def _find_gap(
+    record: ClusterHistory,
+    inputs: Sequence[TransitionInput],
+    node: str,
+    trace: Trace,
+    *,
+    is_all: bool,
+) -> str | None:
+    """Return why the inputs may lack the node's last absence, or a part of it."""
     if record.unreachable:
-        doubt = f"Pacemaker's records of {', '.join(record.unreachable)} cannot be read"
-    vms = list_displaced(inputs, node, decisions)
-    if not vms and doubt:
-        raise Refused(
-            f"it is not known which VMs ran on {node}, because {doubt}",
-            fix="move them by name with `vmferry move`",
-        )
-    return vms
+        return f"Pacemaker's records of {all_of(sorted(record.unreachable))} cannot be read"
+    if parse(inputs[-1].text, "cibadmin").find(_NO_INPUTS) is not None:
+        return "Pacemaker keeps no records (pe-input-series-max=0)"
+    if not record.files:
+        return "Pacemaker has no records"
+    is_whole = is_all and begins_with_first_input(record) and not _begins_without(inputs[0], node)
+    if not (is_whole or _shows_beginning(inputs, node, trace)):
+        which = "Pacemaker's records" if is_all else f"Pacemaker's last {DEPTHS[-1]} records"
+        return f"{which} only go back to {moment_text(inputs[0].at, time.time())}"
+    first = max(0, (trace.last_absence or 0) - 1)
+    since = inputs[first].at if trace.last_absence else 0.0
+    for file, why in record.damaged.items():
+        if file.at >= since:
+            return f"a record cannot be read ({why})"
+    for name, at in list_overwritten(record):
+        if at > since:
+            return f"{name} has overwritten its records from before {moment_text(at, time.time())}"
+    if _has_lost_records(record, inputs[first:], node):
+        return f"{node} may have been the DC, and has no records from that time"
+    return None
 
 
-def list_displaced(
-    inputs: Sequence[TransitionInput], node: str, decisions: Mapping[str, Transition]
-) -> tuple[str, ...]:
-    """Return the VMs that ran on the node when it failed or went into standby, and have not been
-    back since.
+def _begins_without(first: TransitionInput, node: str) -> bool:
+    """Return whether the VMs had already left the node when the records began."""
+    hosts = {host for vm in first.cib.vms for host in list_hosts(first, vm.id)}
+    is_absent = node in first.nodes and not is_in_service(first, node)
+    return is_absent and bool(hosts) and node not in hosts
 
-    A fencing by hand erases the node's history before the scheduler's next input. Its VMs are
-    then those that run nowhere now, and that the previous input had there or sent there.
-    `decisions`: by the name of such an input."""
-    previous: set[str] = set()
-    displaced: set[str] = set()
-    for each in of_the_cluster(inputs):
-        residents = {vm.id for vm in each.cib.vms if node in active_on(each, vm.id)}
-        if each.nodes.get(node) in (*LOST, NodeState.STANDBY):
-            displaced |= residents | {vm for vm in previous if not active_on(each, vm)}
-        else:
-            displaced -= residents
-        decided = decisions.get(each.name, ())
-        sent = {a.resource for a in decided if a.target == node and not a.is_blocked}
-        previous = residents | {vm.id for vm in each.cib.vms if vm.id in sent}
-    return tuple(sorted(displaced))
+
+def _has_lost_records(record: ClusterHistory, inputs: Sequence[TransitionInput], node: str) -> bool:
+    """Return whether the node went down after changes that no input shows, and has no older
+    records. That is what a DC leaves behind that was emptied and then reinstalled."""
+    for last, each in pairwise(inputs):
+        is_gone = each.nodes.get(node) is NodeState.OFFLINE
+        has_gap = each.cib.version.epoch > last.cib.version.epoch + 1
+        has_left_unseen = is_gone and has_gap and is_in_service(last, node)
+        if has_left_unseen and not any(f.node == node and f.at < each.at for f in record.files):
+            return True
+    return False

@@ -34,13 +34,18 @@ def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | 
     if record.files and (oldest := record.files[0].at) > began:
         which = "the records that can be read" if record.unreachable else "Pacemaker's records"
         yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, time.time())}"
-    for node, at in _overwritten(record):
+    for node, at in list_overwritten(record):
         if at > max(began, record.files[0].at):
             first = moment_text(at, time.time())
             yield EXPIRED, node, f"{node} has overwritten its records from before {first}"
 
 
-def _overwritten(record: ClusterHistory) -> Iterator[tuple[str, float]]:
+def begins_with_first_input(record: ClusterHistory) -> bool:
+    """Return whether the oldest file is the first of its series, so that none has been deleted."""
+    return record.files[0].name.endswith(("-0.bz2", "-1.bz2"))
+
+
+def list_overwritten(record: ClusterHistory) -> Iterator[tuple[str, float]]:
     """The nodes whose numbering has wrapped (`pe-input-series-max`), and their oldest input. Older
     files of other nodes and series say nothing about the time until then."""
     series: dict[str, list[tuple[float, int]]] = {}

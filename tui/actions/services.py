@@ -11,6 +11,7 @@ from tui.actions.move import MoveAction
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
+from tui.session.failback import FailbackService
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
@@ -30,6 +31,7 @@ class Services(Struct, frozen=True):
     resource_settings: ResourceSettingsService
     queue: QueueService
     reboot: RebootService
+    failback: FailbackService
     moving: MoveAction
     fixing: FixAction
     session_events: SessionEvents

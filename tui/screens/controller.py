@@ -18,6 +18,7 @@ from tui.actions.services import Services
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
+from tui.session.failback import FailbackService
 from tui.session.forecasts import MigrationWarnings
 from tui.session.guests import GuestService
 from tui.session.health import HealthMonitor
@@ -60,6 +61,7 @@ class Controller:
         self.logs = LogService(runner, clock)
         self.queue = queue = QueueService(runner, doctor.adjust)
         self.reboot = RebootService(runner)
+        self.failback = FailbackService(runner, self.session_events.former_vms)
         self.health_monitor = HealthMonitor(
             runner,
             doctor=doctor,
@@ -84,6 +86,7 @@ class Controller:
             resource_settings=ResourceSettingsService(runner),
             queue=queue,
             reboot=self.reboot,
+            failback=self.failback,
             moving=self.move_action,
             fixing=self.fix_action,
             session_events=self.session_events,
@@ -135,6 +138,7 @@ class Controller:
         self.doctor.follow_configuration(cluster)
         self.health_monitor.follow(cluster)
         self.audits.follow()
+        self.failback.follow(cluster)
         self.move_action.follow(cluster)
 
     def read_history(self) -> None:
@@ -154,6 +158,7 @@ class Controller:
 
     def _action_ended(self) -> None:
         self.fix_action.update_waiting()
+        self.failback.follow(self.runner.backend.cluster)
 
     def _examined(self) -> None:
         self.move_action.show_verdicts()

@@ -195,11 +195,9 @@ def _node_loss(world: World) -> Script:
     """A node loses its power, is fenced, and comes back."""
     yield 4.0
     node = list(world.state.hosts)[-1]
-    while True:
-        world.kill(node)
-        yield 30.0
-        world.boot(node)
-        yield 60.0
+    world.kill(node)
+    yield 30.0
+    world.boot(node)
 
 
 def _quorum_loss(world: World) -> Script:

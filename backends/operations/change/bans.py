@@ -49,7 +49,7 @@ def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change 
     """Keep a VM from a node."""
     old = _having(vm, ConstraintKind.BAN, node)
     new = Constraint(f"cli-ban-{vm.id}-on-{node}", vm.id, node, ConstraintKind.BAN)
-    if any(_holds(cluster, each) for each in old):
+    if any(is_in_force(cluster, each) for each in old):
         # Only the lifetime changes. Between two bans, the VM could return.
         end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
         renewal = _overwrite(replace(new, expires=end))
@@ -70,7 +70,7 @@ def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change 
 def _prefer(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Have a VM run on a node whenever it can. This replaces its preference, and its ban there."""
     old = (*_having(vm, ConstraintKind.PREFER), *_having(vm, ConstraintKind.BAN, node))
-    replaced = tuple(each for each in old if _holds(cluster, each))
+    replaced = tuple(each for each in old if is_in_force(cluster, each))
     end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
     new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
     # `crm_resource --move` would also delete a ban that a colleague has set since the plan.
@@ -103,7 +103,7 @@ def _restore(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, .
 
 def _is_preferred_as_asked(request: Request, node: str) -> bool:
     bans = _having(request.vm, ConstraintKind.BAN, node)
-    is_banned = any(_holds(request.cluster, each) for each in bans)
+    is_banned = any(is_in_force(request.cluster, each) for each in bans)
     return not is_banned and lasts_as_asked(request, ConstraintKind.PREFER, node)
 
 
@@ -118,14 +118,14 @@ def plan_lift(request: Request) -> Change | str:
     lifted = found[0]
     if len(found) > 1 or lifted.node is None:
         return f"name the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
-    undo = (_set(lifted),) if _holds(cluster, lifted) else ()
+    undo = (_set(lifted),) if is_in_force(cluster, lifted) else ()
     return Change(kind, (_lift(lifted),), undo, vm.id, vm.node or "", undo_until=_end(lifted))
 
 
 def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
     """Set a constraint again as it was; `None` if it has expired, or if another has its id."""
     vm, end = cluster.vm(removed.vm), _end(removed)
-    if vm is None or removed.node is None or not _holds(cluster, removed):
+    if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
     if any(each.id == removed.id for each in vm.constraints):
         return None
@@ -143,7 +143,7 @@ def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
         end = _end(each)
         if end is not None and request.lifetime_s is not None:
             difference_s = abs(request.cluster.taken_at + request.lifetime_s - end)
-            return _holds(request.cluster, each) and difference_s <= _REPEATED_WITHIN_S
+            return is_in_force(request.cluster, each) and difference_s <= _REPEATED_WITHIN_S
     return False
 
 
@@ -168,7 +168,7 @@ def _lift(constraint: Constraint) -> Step:
     return Step(command, _LIFTED[constraint.kind], constraint.node or "")
 
 
-def _holds(cluster: Cluster, constraint: Constraint) -> bool:
+def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:
     """An expired constraint stays in the configuration, but has no effect."""
     end = _end(constraint)
     return end is None or cluster.taken_at < end

@@ -285,7 +285,8 @@ async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Comm
     backend, adopted = draft.context.backend, {each.key for each in draft.adopted}
     cib, cluster = await backend.configuration(), backend.cluster
     given = (cib, cluster, draft.commands, draft.actions, safeguards, adopted)
-    return await run_in_thread(partial(list_writes, *given, clears_at_once=not draft.verdicts))
+    write = partial(list_writes, clears_at_once=not draft.verdicts, evacuates=draft.evacuates)
+    return await run_in_thread(write, *given)
 
 
 async def _warn_of_failures(

@@ -112,6 +112,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     outlook: Outlook = _NO_OUTLOOK
     adopted: tuple[Record, ...] = ()
     """What abandoned operations have left, and it takes back."""
+    evacuates: str | None = None
+    """The node that its records name as being emptied."""
     bans: frozenset[str] = frozenset()
     """The ids of those that existed when it was made."""
     facts: Judgement = _NO_FACTS

@@ -16,6 +16,7 @@ from backends.model.effects import probed_by
 from backends.model.meaning import CONFIGURATION_CHANGES, OPERATION_CHANGES, Verb
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
+from backends.model.replace import replace
 from backends.operations.core.marks import new_owner
 from backends.operations.core.safeguards import (
     Safeguards,
@@ -39,10 +40,11 @@ def list_writes(
     adopted: Collection[tuple[str, str]],
     *,
     clears_at_once: bool,
+    evacuates: str | None = None,
 ) -> tuple[Command, ...]:
     """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
     `clears_at_once`: one write removes the constraints of several moves. Raises `BadAnswer`."""
-    editor = Editor(cib, new_owner(_RUN, "TIME"))
+    editor = Editor(cib, replace(new_owner(_RUN, "TIME"), evacuates=evacuates))
     moved = {vm for command in drafted for vm in _list_moved(command)}
     beside = [each for each in actions if each.resource not in moved]
     by_itself = [each.resource for each in beside if each.kind is ActionKind.MIGRATE]

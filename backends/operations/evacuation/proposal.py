@@ -33,6 +33,11 @@ from backends.operations.core.steps import (
     require_vm,
 )
 from backends.operations.core.turns import find_tied
+from backends.operations.evacuation.abandoned import (
+    find_left_behind,
+    list_removals,
+    revert_left_behind,
+)
 from backends.operations.evacuation.plan import objection, plan_evacuation, without_harmful_moves
 from backends.operations.evacuation.rules import (
     EvacuationPlan,
@@ -138,6 +143,8 @@ def _draft(
     overfilled = tuple(load.node for load in loads if is_whole and load.fits is False)
     harm = " and stop guests" if stopped else " and overfill" if overfilled else ""
     actions = plan.actions(way, standby=is_whole)
+    adopted = find_left_behind(cluster, node)
+    reverted = {each.resource for each in actions} | {each.cause for each in adopted}
     return Proposal(
         context=context,
         plan=plan,
@@ -147,7 +154,10 @@ def _draft(
         title=f"Evacuate {node} {way.value}",
         label=f"Evacuate{harm}" if is_whole else "Move the others",
         doing=f"evacuating {node}",
-        commands=sent,
+        commands=(*sent, *list_removals(cluster, adopted)),
+        adopted=adopted,
+        evacuates=node,
+        has_checklist=True,
         main_commands=(standby,) if is_whole else (),
         actions=actions,
         protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
@@ -160,7 +170,7 @@ def _draft(
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
-            *_describe_abandoned(cluster, {each.resource for each in actions}),
+            *_describe_abandoned(cluster, reverted),
             *(_describe_load(load) for load in loads if load.fits is None),
         ),
         steps=tuple(command.purpose for command in sent),
@@ -172,8 +182,8 @@ def _draft(
 
 
 def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[str]:
-    """Describe the records of abandoned operations, such as that of a VM which arrived after its
-    evacuation was killed. `adopted`: the VMs whose records this evacuation reverts itself."""
+    """Describe the records of abandoned operations, such as that of a VM which needs a
+    recovery. `adopted`: the VMs whose records this evacuation reverts itself."""
     by_run: dict[str, list[Record]] = {}
     for record in cluster.records:
         if record.is_abandoned and record.cause not in adopted:
@@ -263,6 +273,7 @@ async def _run(
     if evacuation.queue is not None and plan.moves:
         on_queue(evacuation.queue)
     await evacuation.run()
+    kept = await revert_left_behind(run, plan.node)
     if context.report and (context.report.servers or context.report.replicas):
         # The storage on the nodes may have lost a replica since the plan.
         context = await with_report(replace(context, report=None))
@@ -272,7 +283,9 @@ async def _run(
         advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
     left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.adopted})]
     for result in results:
-        run.report(replace(result, text="; ".join(filter(None, (result.text, advice, *left)))))
+        run.report(
+            replace(result, text="; ".join(filter(None, (result.text, advice, kept, *left))))
+        )
 
 
 def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:

@@ -113,7 +113,7 @@ class Evacuation:
         unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
         staying += unmoved if staying else forbidding
         intent = EvacuationIntent(node=plan.node, way=way.value, evacuees=evacuees)
-        with self._run.begin(intent) as part:
+        with self._run.begin(intent) as part, part.life.evacuating(plan.node):
             await self._carry_out(part, intent, staying)
 
     async def _carry_out(

@@ -99,7 +99,7 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
     _require_at_rest(context, name)
     vm, abandoned = require_vm(cluster, name), find_abandoned(cluster, name)
     own = (each for each in abandoned if name in (each.resource, each.cause))
-    if any(_needs_recovery(cluster, each) for each in own):
+    if any(needs_recovery(cluster, each) for each in own):
         raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
     if not (vm.constraints or abandoned):
         raise Refused(f"{name} has no leftover constraints")
@@ -113,7 +113,7 @@ async def _draft(
     constraints = vm.constraints if vm else ()
     if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
         context = await with_report(context)
-    abandoned = tuple(each for each in abandoned if not _needs_recovery(cluster, each))
+    abandoned = tuple(each for each in abandoned if not needs_recovery(cluster, each))
     edits, actions = await _choose_edits(backend, vm, abandoned)
     findings = context.report.findings if context.report else ()
     protective = tuple(why_bans_protect(vm, findings)) if vm else ()
@@ -156,7 +156,7 @@ def _is_guard(cluster: Cluster, vm: VM) -> bool:
     return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
 
 
-def _needs_recovery(cluster: Cluster, record: Record) -> bool:
+def needs_recovery(cluster: Cluster, record: Record) -> bool:
     vm = cluster.vm(record.cause)
     return vm is not None and (blocking_migration(vm) is not None or _is_guard(cluster, vm))
 

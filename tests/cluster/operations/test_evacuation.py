@@ -13,9 +13,10 @@ from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.unstandby import propose_return, propose_unstandby
+from backends.operations.unstandby import propose_unstandby
 from lab import Lab
 from support.live.login import login_to
+from support.operations.failback import propose_failback
 from support.waiting import until
 from support.workflow_helpers import confirm_and_run
 
@@ -43,7 +44,7 @@ async def proposed(context: Context, way: EvacuationWay) -> AnyProposal:
 
 async def offered_after_standby(context: Context) -> dict[str, str]:
     await confirm_and_run(await propose_unstandby(context, NODE))
-    offer = await propose_return(context, NODE)
+    offer = await propose_failback(context, NODE)
     return {vm: verdict.node for verdict in offer.verdicts for vm in verdict.vms}
 
 

@@ -33,7 +33,10 @@ def test_failback_without_the_scheduler_never_says_that_nothing_is_to_do(vmferry
         raise TimedOut("crm_simulate gave no answer")
 
     monkeypatch.setattr(ClusterHistory, "decided", time_out)
-    backend, former = after_failover("charlie")
+    backend = calm()
+    former = on(backend, "charlie")
+    backend.world.execute(("stonith_admin", "--reboot", "charlie"))  # It erases the history.
+    backend.world.advance(240)
     assert vmferry("failback", "charlie", "--yes", on=backend).code == 0
     assert on(backend, "charlie") == former
     again = vmferry("failback", "charlie", "--yes", on=backend)

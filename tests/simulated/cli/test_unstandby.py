@@ -80,8 +80,7 @@ def test_unstandby_takes_the_node_back_and_its_json_is_the_contract(vmferry: Vmf
     returning = {action.resource for action in first.actions}
     assert set(first.were_here) == were_there - returning
     assert (last.state, {place.vm for place in last.vms}) == ("online", were_there | returning)
-    for vm in on(backend, "charlie") ^ were_there:
-        assert f"`vmferry migrate {vm} charlie`" in ended.err
+    assert "`vmferry failback charlie` moves " in ended.err
 
 
 def test_it_is_asked_first_with_the_command(vmferry: Vmferry) -> None:

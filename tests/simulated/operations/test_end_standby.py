@@ -17,8 +17,9 @@ from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.resume import resume
-from backends.operations.unstandby import find_returns, propose_unstandby
+from backends.operations.unstandby import propose_unstandby
 from support.operations.acts import end_standby, evacuate
+from support.operations.failback import find_failback
 from support.operations.scene import boots, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import (
@@ -116,10 +117,10 @@ async def test_return_is_not_offered_if_the_migration_would_fail(
     await carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
     await carry_out(end_standby, backend, "alpha", journal)
     await until(lambda: not backend.cluster.migrations, "quiet")
-    fit = set(await find_returns(Context(backend, journal), "alpha"))
+    fit = set(await find_failback(Context(backend, journal), "alpha"))
     assert {"web1", "dns1"} < fit
     broken = Finding(
         Topic.RESOURCE, "config file", DoctorState.WRONG, "", vm="web1", impact=MIGRATION_FAILS
     )
-    offered = await find_returns(Context(backend, journal, Report((broken,))), "alpha")
+    offered = await find_failback(Context(backend, journal, Report((broken,))), "alpha")
     assert set(offered) == fit - {"web1"}

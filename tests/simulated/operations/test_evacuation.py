@@ -22,8 +22,9 @@ from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
 from backends.operations.move.queue import MoveQueue
 from backends.operations.runner import run_proposal
-from backends.operations.unstandby import find_returns, predict_end_of_standby, propose_return
+from backends.operations.unstandby import predict_end_of_standby
 from support.operations.acts import confirm, end_standby, evacuate, next_start
+from support.operations.failback import find_failback, propose_failback
 from support.operations.scene import (
     HookedWriter,
     boots,
@@ -319,9 +320,9 @@ async def test_ending_standby_offers_to_return_the_vms(
     assert "alpha is out of standby" in [report.text for report in reports]
     await until(lambda: place(backend, "vpn") == "alpha", "vpn to go back by itself")
     await until(lambda: not backend.cluster.migrations, "quiet")
-    moves = await find_returns(Context(backend, journal), "alpha")
+    moves = await find_failback(Context(backend, journal), "alpha")
     assert set(moves) == were - {"legacy-erp", "vpn"}
-    await confirm_and_run(await propose_return(Context(backend, journal), "alpha"))
+    await confirm_and_run(await propose_failback(Context(backend, journal), "alpha"))
     assert running_on(backend, "alpha") == were - {"legacy-erp"}
     assert rebooted(backend, after) == set()
     assert (left_behind(backend), unfinished(journal)) == ([], [])
@@ -331,7 +332,7 @@ async def test_ending_standby_is_refused_for_a_node_not_in_standby(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     assert isinstance(await failure_of(carry_out(end_standby, backend, "alpha", journal)), Refused)
-    assert await find_returns(Context(backend, journal), "alpha") == {}
+    assert await find_failback(Context(backend, journal), "alpha") == {}
 
 
 async def cut_short_when(

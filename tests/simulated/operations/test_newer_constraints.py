@@ -123,11 +123,14 @@ async def test_clear_keeps_newer_ban_on_other_vm_of_abandoned_operation(backend,
     assert f"cli-ban-{other}-on-alpha is new" in str(await failure_of(confirm_and_run(proposal)))
 
 
-async def test_evacuation_names_records_of_a_killed_evacuation(backend, journal, tmp_path):
-    first, *_ = await kill_evacuation(backend, journal)
+async def test_evacuation_reverts_what_a_killed_one_has_left(backend, journal, tmp_path):
+    vms = await kill_evacuation(backend, journal)
+    await ban_by_hand(backend, vms[0], "alpha")
     proposal = await propose_evacuation(Context(backend, Journal(tmp_path / "colleague")), "alpha")
-    assert f"vmferry clear {first}" in " ".join(proposal.warnings)
-    assert f"vmferry clear {first}" in (await confirm_and_run(proposal))[-1].text
+    assert "vmferry clear" not in (await confirm_and_run(proposal))[-1].text
+    assert not backend.cluster.records
+    left = [each.id for vm in vms for each in backend.cluster.vm(vm).constraints]
+    assert left == [f"cli-ban-{vms[0]}-on-alpha"]
 
 
 async def test_the_vms_of_a_killed_evacuation_are_cleared_together(backend, journal, tmp_path):

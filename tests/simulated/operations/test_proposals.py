@@ -57,6 +57,7 @@ from support.workflow_helpers import (
 from tui.actions.unstandby import EndStandbyAction
 from tui.cli.formats.proposal import proposal_document, show_proposal
 from tui.dialogs.proposal import proposal_dialog
+from tui.session.failback import FailbackService
 from widgets.base.selection import Selection
 
 
@@ -166,7 +167,7 @@ async def test_both_offer_to_end_a_standby_during_a_migration_between_other_node
     proposal = await propose_unstandby(await copying(await emptied(context)), "charlie")
     assert proposal.refusal is None
     table = Table(context.backend, context.journal)
-    action = EndStandbyAction(table.runner, table.queue, {})
+    action = EndStandbyAction(table.runner, table.queue, FailbackService(table.runner, {}))
     assert action.objection(Selection("charlie")) is None
 
 

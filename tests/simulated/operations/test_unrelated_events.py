@@ -24,7 +24,8 @@ from backends.operations.move.proposal import propose_move
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
 from backends.operations.runner import run_proposal
-from backends.operations.unstandby import propose_return, propose_unstandby
+from backends.operations.unstandby import propose_unstandby
+from support.operations.failback import propose_failback
 from support.operations.scene import HookedWriter, living, place, typed
 from support.workflow_helpers import confirm_and_run, failure_of
 
@@ -268,7 +269,7 @@ async def test_a_skipped_vm_that_runs_again_gets_its_move_before_the_standby(con
 async def failback(context):
     await confirm_and_run(await evacuation(context))
     await confirm_and_run(await propose_unstandby(context, "charlie"))
-    return await propose_return(context, "charlie")
+    return await propose_failback(context, "charlie")
 
 
 async def test_a_failback_does_without_a_vm_that_was_stopped(context):
@@ -327,7 +328,7 @@ async def test_a_failback_moves_a_vm_with_a_backup_last(context, is_at_plan):
     first = proposal.verdicts[0].vms[0]
     back_up(context.backend, first, 90)
     if is_at_plan:
-        proposal = await propose_return(context, "charlie")
+        proposal = await propose_failback(context, "charlie")
     *others, last = [each.vm for each in await confirm_and_run(proposal) if each.result]
     assert others and last == first and place(context.backend, first) == "charlie"
 

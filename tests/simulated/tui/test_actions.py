@@ -28,6 +28,7 @@ from tui.actions.plan_editor import PlanEditor
 from tui.actions.rescue import RescueAction
 from tui.actions.tuning import SpeedAction
 from tui.actions.unstandby import EndStandbyAction
+from tui.session.failback import FailbackService
 from tui.session.runner import RunningAction, running_action
 from widgets.base.selection import Selection
 
@@ -78,12 +79,11 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
 
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
     evacuating = EvacuateAction(table.runner, table.queue, table.doctor)
-    returning = EndStandbyAction(table.runner, queue=table.queue, seen={})
+    returning = EndStandbyAction(table.runner, table.queue, FailbackService(table.runner, {}))
     node = Selection(node=elsewhere(backend, "web1"))
     cluster = backend.cluster
     assert evacuating.suits(cluster, node) and not returning.suits(cluster, node)
     assert evacuating.objection(node) is None
-    assert "is not in standby" in (returning.objection(node) or "")
     evacuating.begin(node)
     heading, _ = table.ui.asked[-1]
     assert heading == f"Evacuate {node.node}"

@@ -301,7 +301,8 @@ async def test_vms_are_offered_the_way_home_after_a_failover(
     async with at_the_app(backend, journal) as operator:
         if is_watching:
             await fail_over()
-        operator.board.select(None, "charlie")
+            await operator.until_sees("charlie is back. Press b to return 3 VMs")
+        await operator.until_sees("b Move VMs back")
         await operator.press("b")
         await operator.until_sees("Move VMs back to charlie")
         await operator.until_sees("3 VMs move live")
@@ -313,7 +314,7 @@ async def test_take_back_says_why_it_cannot_and_evacuate_why_it_waits(
     async with at_the_app(backend, journal) as operator:
         operator.board.select(None, "bravo")
         await operator.press("b")
-        await operator.until_sees("bravo is not in standby: it is online")
+        await operator.until_sees("no VM that belongs on bravo")
         await operator.press("escape")
         colleague_moves(operator, "web1", "bravo")
         await operator.until(lambda: bool(backend.cluster.migrations), "migrating")

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from backends.history.displaced import list_displaced
+from backends.history.homes import trace_vms
+from backends.history.inputs.partitions import of_the_cluster
 from backends.history.why.explain import chain_of
 from backends.history.why.text import summary
 from backends.model.explanation import Explanation
@@ -32,8 +33,10 @@ def test_cause_object_and_who_are_right(sample: Path) -> None:
 
 def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
     kept = Kept.read(SAMPLES / "bookworm/the_dc_was_killed.tar.xz")
-    first = kept.inputs[0]
-    found = {node: vms for node in first.nodes if (vms := list_displaced(kept.inputs, node, {}))}
+    inputs = of_the_cluster(kept.inputs)
+    found = {
+        node: vms for node in inputs[0].nodes if (vms := trace_vms(inputs, node, {}).displaced)
+    }
     assert found == {kept.fencings[-1].node: (kept.truth.subject,)}
 
 

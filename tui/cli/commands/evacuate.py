@@ -12,6 +12,7 @@ from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
 from backends.operations.core.proposal import AnyProposal
 from backends.operations.core.steps import require_node
+from backends.operations.evacuation.abandoned import find_left_behind, propose_revert
 from backends.operations.evacuation.plan import wait_until_plannable
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import (
@@ -88,7 +89,7 @@ async def _evacuate(
     if require_node(cluster, node).state is NodeState.STANDBY and not on_node(cluster, node):
         if leftovers := "; ".join(describe_leftovers(cluster, node)):
             raise WorkflowFailed(f"{node} is in standby, but not empty: {leftovers}")
-        cli.report_needless(node_subject(backend, node, ()), f"{node} is in standby and empty")
+        await _finish_abandoned(node, way, cli)
         return
     proposal = await propose_evacuation(cli.context, node, way, protect=protect, at_once=at_once)
     shown = first_choice(proposal, cli.given)
@@ -102,6 +103,19 @@ async def _evacuate(
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
         require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal)),
+    )
+
+
+async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> None:
+    """Revert what an earlier evacuation has left, if anything. The node is already empty."""
+    subject = node_subject(cli.backend, node, ())
+    if not find_left_behind(cli.backend.cluster, node):
+        cli.report_needless(subject, f"{node} is in standby and empty")
+        return
+    proposal = await propose_revert(cli.context, node)
+    document = {"node": node, "way": way.value, "vms": [], "also": [], "memory": []}
+    await cli.offer(
+        proposal, document | actions_document(proposal) | eta_document(proposal), subject
     )
 
 

@@ -10,8 +10,10 @@ import click
 from backends.analysis.states import node_state_text
 from backends.model.cluster import NodeState
 from backends.model.errors import Refused
+from backends.model.text import some_of
 from backends.operations.core.steps import require_node
-from backends.operations.unstandby import NothingReturns, find_displaced, propose_return, vms_away
+from backends.operations.failback import NothingReturns, propose_return
+from backends.operations.former_vms import find_former_vms, list_pending, wait_for_failover
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
@@ -35,6 +37,7 @@ def failback(session: Session, given: ChangeOptions, node: str) -> int:
     """Move the VMs back that ran on NODE before it failed or was evacuated.
 
     Shows the plan and asks first. A VM that cannot migrate live, or does not fit, stays.
+    The VMs are found in Pacemaker's records, so it does not matter who has emptied NODE.
     """
     return invoke(session, given, "failback", partial(_failback, node))
 
@@ -45,19 +48,17 @@ async def _failback(node: str, cli: Invocation) -> None:
     if (known := require_node(cli.backend.cluster, node)).state is not NodeState.ONLINE:
         fix = f"run `vmferry unstandby {shlex.quote(node)}` first" if known.standby else None
         raise Refused(f"{node} is {node_state_text(known.state)}", fix=fix)
+    former = await find_former_vms(cli.context, node)
+    if pending := list_pending(cli.context, former):
+        cli.printer.print_text(f"waiting until Pacemaker is done with {some_of(pending)}")
+    former = await wait_for_failover(cli.context, former)
+    subject = node_subject(cli.backend, node, former.away)
     try:
-        vms = vms_away(cli.context, node, await find_displaced(cli.backend, node))
-    except Refused:
-        if not (vms := vms_away(cli.context, node)):
-            raise
-    subject = node_subject(cli.backend, node, vms)
-    if not vms:
-        cli.report_needless(subject, f"the records show no former VM of {node} on another node")
-        return
-    try:
-        proposal = await propose_return(cli.context, node, vms)
+        proposal = await propose_return(cli.context, former)
     except NothingReturns as reason:  # A successful failback leaves the same VMs away.
         cli.report_needless(subject, reason.what)
         return
     document = {"node": node, **actions_document(proposal)}
-    await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)
+    has_run = await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)
+    if has_run and former.doubt:
+        cli.printer.print_text(former.describe_doubt())

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import shlex
 from functools import partial
 
 import click
 
 from backends.model.errors import VmferryError
+from backends.model.text import some_of
+from backends.operations.core.proposal import Proposal
 from backends.operations.core.steps import require_node
-from backends.operations.unstandby import (
-    find_returns,
-    propose_unstandby,
-)
+from backends.operations.failback import find_returns
+from backends.operations.former_vms import FormerVMs
+from backends.operations.unstandby import propose_unstandby
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command as CliCommand
@@ -50,12 +52,20 @@ async def _unstandby(node: str, cli: Invocation) -> None:
         cli.report_needless(node_subject(cli.backend, node, ()), f"{node} is not in standby")
         return
     proposal = await propose_unstandby(cli.context, node)
-    document = {"node": node, "reboots": proposal.stopped, "were_here": proposal.plan}
-    vms = (*(action.resource for action in proposal.actions), *proposal.plan)
+    document = {"node": node, "reboots": proposal.stopped, "were_here": proposal.plan.away}
+    vms = (*(action.resource for action in proposal.actions), *proposal.plan.away)
     subject = node_subject(cli.backend, node, vms)
     if await cli.offer(proposal, document | actions_document(proposal), subject):
-        try:
-            for vm in await find_returns(proposal.context, node):
-                cli.printer.print_text(f"{vm} was there before: `vmferry migrate {vm} {node}`")
-        except VmferryError as error:
-            cli.printer.print_text(f"which VMs could migrate back is not known: {error}")
+        await _suggest_failback(cli, proposal)
+
+
+async def _suggest_failback(cli: Invocation, proposal: Proposal[FormerVMs]) -> None:
+    former = proposal.plan
+    command = shlex.join(("vmferry", "failback", former.node))
+    try:
+        if vms := [*await find_returns(proposal.context, former.node, former.away)]:
+            cli.printer.print_text(f"`{command}` moves {some_of(vms)} back")
+    except VmferryError as error:
+        cli.printer.print_text(f"which VMs could migrate back is not known: {error}")
+    if former.doubt:
+        cli.printer.print_text(former.describe_doubt())

@@ -27,12 +27,13 @@ from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.failback import find_returns
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.start import can_run_together
 from backends.operations.power.shutdown import ShutdownOptions, propose_shutdown
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.runner import run_proposal
-from backends.operations.unstandby import find_returns, propose_unstandby
+from backends.operations.unstandby import propose_unstandby
 from support.operations.acts import confirm, make_change, move, next_start, planned_move
 from support.operations.scene import left_behind
 from support.operations.states import (

@@ -1,0 +1,77 @@
+"""Notices when a node is back in service, and offers to return its former VMs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from backends.model.cluster import Cluster, NodeState
+from backends.model.errors import VmferryError
+from backends.operations.failback import find_returns
+from backends.operations.former_vms import FormerVMs, find_former_vms, wait_for_failover
+from tui.session.runner import ActionRunner
+
+_NOTICE_S = 20
+
+
+class FailbackService:
+    """`seen`: the VMs that were on each node when the board saw it fail or go into standby."""
+
+    def __init__(self, runner: ActionRunner, seen: Mapping[str, tuple[str, ...]]) -> None:
+        self._runner = runner
+        self._seen = seen
+        self._absent: set[str] | None = None
+        """The nodes to look at once they are online; `None` before the first state."""
+        self._seen_absent: set[str] = set()
+        self._offers: dict[str, tuple[str, ...]] = {}
+
+    def follow(self, cluster: Cluster) -> None:
+        """Take a new state of the cluster."""
+        if cluster.history_position is not None or self._runner.read_only or not cluster.nodes:
+            return
+        if self._absent is None:
+            # An empty node may have come back before the board was opened.
+            used = {vm.node for vm in cluster.vms}
+            self._absent = {node.name for node in cluster.nodes if node.name not in used}
+        is_busy = any(action.whole_node for action in self._runner.under_way)
+        is_rolling = any(node.rolling_reboot for node in cluster.nodes)  # It returns VMs itself.
+        for node in cluster.nodes:
+            if node.state is not NodeState.ONLINE:
+                self._absent.add(node.name)
+                self._seen_absent.add(node.name)
+                self.withdraw(node.name)
+            elif node.name in self._absent and not (is_busy or is_rolling):
+                self._absent.remove(node.name)
+                offer = partial(self._offer, node.name)
+                self._runner.ui.run_in_background(f"failback {node.name}", offer, exclusive=True)
+
+    def is_offered(self, cluster: Cluster, node: str) -> bool:
+        vms = filter(None, map(cluster.vm, self._offers.get(node, ())))
+        return any(vm.node != node for vm in vms)
+
+    def withdraw(self, node: str) -> None:
+        self._offers.pop(node, None)
+
+    async def find_former(self, node: str) -> FormerVMs:
+        """Return the node's former VMs once Pacemaker has started them elsewhere."""
+        context = self._runner.context
+        former = await find_former_vms(context, node, self._seen.get(node, ()))
+        return await wait_for_failover(context, former)
+
+    async def _offer(self, node: str) -> None:
+        # A notice is only for what has just happened. Otherwise the footer is enough.
+        ui, is_news = self._runner.ui, node in self._seen_absent
+        try:
+            former = await self.find_former(node)
+            vms = tuple(await find_returns(self._runner.context, node, former.away))
+        except VmferryError as error:
+            if is_news:
+                self._runner.warn(str(error), f"It is not known which VMs can return to {node}")
+            return
+        self._offers[node] = vms
+        ui.redraw()
+        if is_news and vms:
+            which = f"{len(vms)} VMs" if vms[1:] else vms[0]
+            ui.notify(f"{node} is back. Press b to return {which}.", timeout_s=_NOTICE_S)
+        elif is_news and former.doubt:
+            self._runner.warn(f"{node} is back, but {former.describe_doubt()}.")
