@@ -109,9 +109,13 @@ class MigrationResult(Struct, frozen=True):
     ended_at: float | None = None
 
     def __str__(self) -> str:
+        return f"{self.vm} is on {self.target}: {self.figures}"
+
+    @property
+    def figures(self) -> str:
         duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)
         pause = "" if self.pause_ms is None else f", paused {pause_text(self.pause_ms)}"
-        return f"{self.vm} is on {self.target}: {duration}, {bytes_text(self.sent_bytes)}{pause}"
+        return f"{duration}, {bytes_text(self.sent_bytes)}{pause}"
 
 
 def pause_text(pause_ms: int) -> str:

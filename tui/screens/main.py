@@ -200,12 +200,14 @@ class MainScreen(Screen[None]):
     def _draw_tasks(self, cluster: Cluster) -> None:
         controller = self.controller
         assessment, events = controller.health_monitor.assessment, controller.session_events.recent
-        tasks = self._task_list.current(cluster, assessment, controller.queue.state)
-        vm = self.selection.vm
-        if not self.details_open and (samples := self.query_one(Details).memory_left(vm)):
+        panel, vm = self.query_one(TaskPanel), self.selection.vm
+        samples = None if self.details_open else self.query_one(Details).memory_left(vm)
+        lines = panel.room - bool(samples)
+        tasks = self._task_list.current(cluster, assessment, controller.queue.state, lines)
+        if samples:
             below = next((place for place, task in enumerate(tasks, 1) if task.vm == vm), 0)
             tasks.insert(below, memory_chart(samples, self.size.width // 3))
-        self.query_one(TaskPanel).show(tasks)
+        panel.show(tasks)
         self.query_one(MessageLine).news = (
             event_line(headline(events, cluster.taken_at), cluster.taken_at)
             if events

@@ -203,6 +203,8 @@ class SessionEvents:
 
     def reported(self, report: Progress) -> None:
         """Note a step of one of our actions."""
+        if report.is_output:
+            return  # An update prints enough lines to push out every event.
         if report.stage in _WITH_IT:
             self._ours.add(report.vm)
         if report.stage is Stage.ABORTING:
@@ -212,8 +214,7 @@ class SessionEvents:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity
-            text = f"vmferry's next step: {report.text}" if report.is_command else report.text
-            self._note("report", severity, text, report.vm)
+            self._note("report", severity, report.line, report.vm)
             if done and report.vm in self._ours:
                 self._ours.discard(report.vm)
                 if self._arrived.pop(report.vm, None) is None:

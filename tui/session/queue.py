@@ -88,6 +88,7 @@ class QueueService:
             if self._takes_more and self._queue is not None and self._host is not None:
                 self._queue.add(moves, path)
                 self._runner.join(action, self._host)
+                self._runner.track_moves(self._host, proposal)
                 self._runner.warn("Waiting for earlier moves. Press t to see the queue.", "Queued")
                 return
             queue = MoveQueue(self._runner.backend, moves, path, advised=self._advised)
@@ -101,6 +102,7 @@ class QueueService:
                 "Queued",
             )
         self._host = action
+        self._runner.track_moves(action, proposal)
         self._runner.carry_out(action, queue.run)
         self.watch(queue)
 
@@ -120,6 +122,8 @@ class QueueService:
             self._queue.move_up(vm)
 
     def remove(self, vm: str) -> None:
+        if self._host is not None and self.has(vm, ItemState.QUEUED):
+            self._runner.forget_move(self._host, vm)
         if self._queue is not None:
             self._queue.remove(vm)
 

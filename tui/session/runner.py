@@ -13,10 +13,21 @@ from backends.analysis.states import state_text
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.audit import Audit
+from backends.model.checklist import Status
 from backends.model.cluster import VM, CibVersion
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY
+from backends.model.replace import replace
+from backends.operations.checklist.summary import summarize
+from backends.operations.checklist.tracking import (
+    Checklist,
+    add_moves,
+    advance,
+    close,
+    observe,
+    open_checklist,
+)
 from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, RunWorkflow, Stage
 from backends.operations.resume import describe, find_interrupted, resume
@@ -88,6 +99,7 @@ class ActionRunner:
         """Confirmed actions that have not ended."""
         self.steps: dict[RunningAction, Progress] = {}
         """What each of them has reported last."""
+        self._checklists: dict[RunningAction, Checklist] = {}
         self._superseded: set[RunningAction] = set()
         self._joined: dict[RunningAction, list[RunningAction]] = {}
 
@@ -159,7 +171,28 @@ class ActionRunner:
     ) -> None:
         """Carry out what its dialog has confirmed. `then`: see `carry_out`."""
         workflow = partial(run_proposal, proposal, proposal.full_consent)
-        self.carry_out(action or running_action(proposal), workflow, then)
+        action = action or running_action(proposal)
+        if checklist := open_checklist(proposal, self.backend.cluster):
+            self._checklists[action] = checklist
+        self.carry_out(action, workflow, then)
+
+    def track_moves(self, action: RunningAction, proposal: AnyProposal) -> None:
+        """Add confirmed moves to the checklist of the action that runs their queue."""
+        cluster = self.backend.cluster
+        checklist = self._checklists.get(action, Checklist(began_at=cluster.taken_at))
+        self._checklists[action] = add_moves(checklist, proposal, cluster)
+
+    def forget_move(self, action: RunningAction, vm: str) -> None:
+        """Take a move that the operator has cancelled off the checklist."""
+        if checklist := self._checklists.get(action):
+            others = tuple(each for each in checklist.vms if each.name != vm)
+            self._checklists[action] = replace(checklist, vms=others)
+
+    def update_checklist(self, action: RunningAction) -> Checklist | None:
+        """Bring the checklist of a running action up to date, and return it."""
+        if checklist := self._checklists.get(action):
+            self._checklists[action] = observe(checklist, self.backend.cluster)
+        return self._checklists.get(action)
 
     def carry_out(
         self, action: RunningAction, workflow: RunWorkflow, then: Then | None = None
@@ -184,6 +217,8 @@ class ActionRunner:
             if progress.stage is Stage.DONE and (not progress.vm or action.vms == (progress.vm,)):
                 result = progress
             self.steps[action] = progress
+            if checklist := self._checklists.get(action):
+                self._checklists[action] = advance(checklist, progress, self.backend.cluster)
             self._session_events.reported(progress)
             self.ui.redraw()
 
@@ -209,18 +244,36 @@ class ActionRunner:
             self.under_way.remove(each)
         silent = action in self._superseded and not joined
         self._superseded -= {action, *joined}
+        summary, is_complete = self._close_checklist(action, has_failed=error is not None)
         if error is None and result is not None and result.partial:
             self.ui.notify(result.text, "Partly done", severity="warning")
+        elif error is None and summary and (result is None or result.vm):
+            if is_complete:
+                self.ui.notify(summary, "Done")
+            else:
+                self.ui.notify(summary, "Partly done", severity="warning")
         elif error is None:
             descriptions = "; ".join(each.what for each in (action, *joined))
             said = f"finished {descriptions}" if joined or result is None else result.text
             self.ui.notify(said, "Done" if joined else action.ended)
         elif not silent:
             vms = tuple(vm for each in (action, *joined) for vm in each.vms)
-            parts = [error_content(error), *self._states(vms)]
+            parts = [error_content(error)]
+            if summary:
+                parts.append(styled(summary))
+            parts += self._states(vms)
             heading = "The queue stopped" if joined else action.failed
             self.ui.show_error(heading, Content("\n").join(parts))
         self.ui.redraw()
+
+    def _close_checklist(self, action: RunningAction, *, has_failed: bool) -> tuple[str, bool]:
+        """Return the summary of an action that moves several VMs, and whether all have arrived."""
+        checklist, cluster = self._checklists.pop(action, None), self.backend.cluster
+        if checklist is None or checklist.nodes or len(checklist.vms) < 2:
+            return "", True  # Its own result says it all.
+        checklist = close(checklist, cluster, has_failed=has_failed)
+        is_complete = all(vm.status is Status.DONE for vm in checklist.vms)
+        return summarize(checklist, cluster.taken_at), is_complete
 
     def join(self, action: RunningAction, host: RunningAction) -> None:
         """Let a running action carry this one out, and end with it."""

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from backends.analysis.health.problems import Assessment
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.analysis.preconditions import unprotected
+from backends.model.checklist import Item, Status, count_done
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
 from backends.model.text import duration_text, percent_text, rate_text, some_of
+from backends.operations.checklist.tracking import Checklist
 from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
+from backends.operations.reboot.progress import name_with_verb
+from tui.session.checklist import list_nodes, list_output, list_vms, with_queue
 from tui.session.reboot import RebootService, RebootState
 from tui.session.runner import ActionRunner, RunningAction
 from widgets.bars.tasks import Task
@@ -20,6 +24,9 @@ from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
 from widgets.base.text import sparkline
 from widgets.board.cards import time_left_s
 from widgets.details.chart import Samples
+
+_FEWEST_LINES = 2
+"""Of a checklist: what is running, and the count of the others."""
 
 
 class TaskList:
@@ -32,79 +39,144 @@ class TaskList:
         self._gone_since: dict[str, float] = {}
 
     def current(
-        self, cluster: Cluster, assessment: Assessment, queue: QueueState | None
+        self, cluster: Cluster, assessment: Assessment, queue: QueueState | None, lines: int
     ) -> list[Task]:
-        """The larger tasks first, then their migrations, those in trouble first."""
-        actions = self._runner.under_way
+        """List the larger tasks, their checklist, and the other migrations, those in trouble first.
+        The checklist is shortened so that all fits on so many lines."""
         queue = queue if queue is not None and not queue.finished else None
-        due = [node.name for node in cluster.nodes if node.rolling_reboot]
         self._gone_since = {
             node: self._gone_since.get(node, cluster.taken_at) for node in assessment.rebooting
         }
-        state = self._reboot.state(cluster)
-        reboot = self._reboot.action if state is not None else None
-        tasks = list(self._rolling_reboot(cluster, state, queue)) if state is not None else []
-        if due and state is None and self._reboot.action is None:
-            tasks.append(_foreign_reboot(cluster, due))
-        moving = {migration.vm for migration in cluster.migrations}
-        shows_queue = queue is not None and bool(queue.items[1:] or queue.having(ItemState.QUEUED))
-        listed = moving.union(item.vm for item in queue.items) if queue and shows_queue else moving
-        for action in actions:
-            if action is not reboot and (
-                action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
-            ):
-                step = "moving its VMs" if action.node and shows_queue else self._step(action)
-                title = f"◔ {action.what[:1].upper()}{action.what[1:]}"
-                tasks.append(Task((title, Tone.BUSY), ((step, Tone.TEXT),)))
-        if queue is not None and shows_queue:
-            tasks.append(_queue(queue, sorted(moving), can_stop=reboot is None))
-        migrations = (
-            _migration(cluster, vm, migration, assessment.forecasts.get(vm.id))
+        checklists = {
+            action: checklist
+            for action in self._runner.under_way
+            if (checklist := self._runner.update_checklist(action))
+            and (action.whole_node or len(checklist.vms) > 1)
+        }
+        vms = with_queue([vm for each in checklists.values() for vm in each.vms], queue)
+        migrations = {
+            vm.id: _migration(cluster, vm, migration, assessment.forecasts.get(vm.id))
             for migration in cluster.migrations
             if (vm := cluster.vm(migration.vm)) is not None
-        )
-        tasks += sorted(migrations, key=lambda task: task.title[1] is Tone.BUSY)
+        }
+        listed = {vm.name for vm in vms}
+        others = [task for vm, task in migrations.items() if vm not in listed]
+        others.sort(key=lambda task: task.title[1] is Tone.BUSY)
+
+        state = self._reboot.state(cluster)
+        reboot = self._reboot.action if state is not None else None
+        tasks = self._list_actions(cluster, queue, checklists, reboot)
+        heading = list(self._describe_reboot(cluster, state, queue))
+        room = max(_FEWEST_LINES, lines - len(heading) - len(tasks) - len(others))
+        if state is not None and reboot in checklists:
+            checklist = checklists[reboot]
+            # The VMs or the output get half of the lines, and what the nodes leave.
+            most = max(_FEWEST_LINES, room // 2, room - len(state.done) - len(state.left))
+            below = list_output(checklist.output, most) or list_vms(vms, migrations, most)
+            nodes = _list_turns(state, checklist)
+            steps = self._describe_turn(cluster, state, checklist, queue)
+            heading += list_nodes(nodes, steps, below, max(room, len(below) + _FEWEST_LINES))
+        else:
+            tasks += list_vms(vms, migrations, room)
+        tasks = [*heading, *tasks, *others]
         return [replace(task, keys=()) for task in tasks] if self._runner.read_only else tasks
 
-    def _step(self, action: RunningAction) -> str:
-        progress = self._runner.steps.get(action)
-        return progress.text if progress is not None else "checking"
+    def _list_actions(
+        self,
+        cluster: Cluster,
+        queue: QueueState | None,
+        checklists: Mapping[RunningAction, Checklist],
+        reboot: RunningAction | None,
+    ) -> list[Task]:
+        """Return a line for the queue, and for each action that no other line stands for."""
+        if queue is not None and len(queue.items) == 1 and not queue.having(ItemState.QUEUED):
+            queue = None  # The line of its migration says it all.
+        moving = {migration.vm for migration in cluster.migrations}
+        listed = moving.union(item.vm for item in queue.items) if queue else moving
+        queue_line = _queue(queue, sorted(moving)) if queue and reboot is None else None
+        tasks = []
+        for action in self._runner.under_way:
+            has_line = action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
+            if action is reboot or not has_line:
+                continue
+            title = (f"◔ {action.what[:1].upper()}{action.what[1:]}", Tone.BUSY)
+            checklist = checklists.get(action)
+            task = Task(title, self._describe_step(action, checklist))
+            if action.node and queue_line:
+                # The checklist also counts the VMs that leave with the standby.
+                task = Task(title, (*task.facts[:1], *queue_line.facts[1:]), queue_line.keys)
+                queue_line = None
+            tasks.append(task)
+        return [*tasks, queue_line] if queue_line else tasks
 
-    def _rolling_reboot(
-        self, cluster: Cluster, state: RebootState, queue: QueueState | None
+    def _describe_step(
+        self, action: RunningAction, checklist: Checklist | None
+    ) -> tuple[Span, ...]:
+        if checklist is not None and checklist.items:
+            return (count_done(checklist.items), Tone.TEXT), (checklist.step, Tone.MUTED)
+        progress = self._runner.steps.get(action)
+        return ((progress.line if progress is not None else "checking", Tone.TEXT),)
+
+    def _describe_reboot(
+        self, cluster: Cluster, state: RebootState | None, queue: QueueState | None
     ) -> Iterator[Task]:
+        """Yield the heading of a rolling reboot, whoever runs it."""
+        if state is None:
+            due = [node.name for node in cluster.nodes if node.rolling_reboot]
+            if due and self._reboot.action is None:
+                yield _foreign_reboot(cluster, due)
+            return
         node, *later = state.left
-        action, total = self._reboot.action, len(state.done) + len(state.left)
-        turn = f"{node} is back" if state.is_back else f"now {node}"
-        elsewhere = action is None and self._reboot.runs_elsewhere(cluster)
-        if action is None and not elsewhere:
-            turn = f"stopped {'before' if state.is_between_turns else 'at'} {node}"
-        facts: list[Span] = [(f"{len(state.done)} of {total} done", Tone.TEXT), (turn, Tone.STRONG)]
-        facts += [(f"✔ {some_of(state.done)}", Tone.OK)] if state.done else []
-        facts += [(f"then {some_of(later)}", Tone.MUTED)] if later else []
-        off = f"{some_of(state.off)} {'are' if state.off[1:] else 'is'}"
-        if elsewhere:
-            yield Task(
-                ("◔ Rolling reboot", Tone.BUSY), (*facts, ("in another vmferry", Tone.MUTED))
-            )
+        title = ("◔ Rolling reboot", Tone.BUSY)
+        count = (f"{len(state.done)} of {len(state.done) + len(state.left)} done", Tone.TEXT)
+        if self._reboot.action is not None:
+            yield Task(title, (count,), self._list_reboot_keys(state, queue))
             return
-        if action is None:
-            yield Task(("‖ Rolling reboot", Tone.WARN), tuple(facts), (("Z", "Continue"),))
-            if state.off:
-                yield Task(("", Tone.TEXT), ((f"✖ {off} still OFF until it continues", Tone.BAD),))
+        others: list[Span] = [(f"✔ {some_of(state.done)}", Tone.OK)] if state.done else []
+        others += [(f"then {some_of(later)}", Tone.MUTED)] if later else []
+        if self._reboot.runs_elsewhere(cluster):
+            turn = (f"{node} is back" if state.is_back else f"now {node}", Tone.STRONG)
+            yield Task(title, (count, turn, *others, ("in another vmferry", Tone.MUTED)))
             return
-        keys = [("z", f"Stop after {node}")] if later else []
-        steps: list[Span] = [(f"{off} off", Tone.WARN)] if state.off else []
+        turn = (f"stopped {'before' if state.is_between_turns else 'at'} {node}", Tone.STRONG)
+        yield Task(("‖ Rolling reboot", Tone.WARN), (count, turn, *others), (("Z", "Continue"),))
+        if state.off:
+            off = f"✖ {name_with_verb(state.off)} still OFF until it continues"
+            yield Task(("", Tone.TEXT), ((off, Tone.BAD),))
+
+    def _list_reboot_keys(
+        self, state: RebootState, queue: QueueState | None
+    ) -> tuple[tuple[str, str], ...]:
+        node, *later = state.left
+        keys = _list_queue_keys(queue) if queue is not None else ()
+        if later and not self._reboot.is_stopping:
+            return (*keys, ("z", f"Stop after {node}"))
+        return (*keys, ("z", "Stop now")) if queue is not None else ()
+
+    def _describe_turn(
+        self, cluster: Cluster, state: RebootState, checklist: Checklist, queue: QueueState | None
+    ) -> list[Span]:
+        node, *later = state.left
+        facts: list[Span] = []
         if self._reboot.is_stopping and later:
-            steps.insert(0, (f"stops after {node}", Tone.WARN))
-        if self._reboot.is_stopping or not later:
-            keys = [("z", "Stop now")] if queue is not None else []
-        step = _direction(queue) if queue is not None else self._step(action)
-        for name, since in self._gone_since.items():
+            facts.append((f"stops after {node}", Tone.WARN))
+        if state.off:
+            facts.append((f"{name_with_verb(state.off)} off", Tone.WARN))
+        if queue is not None and (queue.stopped or queue.paused):
+            facts.append((queue.stopped or "paused", Tone.WARN))
+        if (since := self._gone_since.get(node)) is not None:
             waited, limit = map(duration_text, (cluster.taken_at - since, BOOTS_WITHIN_S))
-            step = f"{name}: rebooting for {waited}; giving up at {limit}"
-        yield Task(("◔ Rolling reboot", Tone.BUSY), tuple(facts), tuple(keys))
-        yield Task(("", Tone.TEXT), (*steps, (step, Tone.TEXT)))
+            return [*facts, (f"rebooting for {waited}; giving up at {limit}", Tone.TEXT)]
+        doing = next((each.text for each in checklist.nodes if each.name == node), "")
+        return [*facts, (checklist.step or doing, Tone.TEXT)]
+
+
+def _list_turns(state: RebootState, checklist: Checklist) -> list[Item]:
+    """Return a line for each node. Only the journal knows those that an earlier run has done."""
+    texts = {node.name: node.text for node in checklist.nodes if node.status is Status.DONE}
+    done = [Item(name, Status.DONE, texts.get(name, "done")) for name in state.done]
+    node, *later = state.left
+    return [*done, Item(node, Status.ACTIVE), *map(Item, later)]
 
 
 def _foreign_reboot(cluster: Cluster, due: list[str]) -> Task:
@@ -114,13 +186,11 @@ def _foreign_reboot(cluster: Cluster, due: list[str]) -> Task:
     return Task(("◔ Rolling reboot", Tone.WARN), facts)
 
 
-def _direction(queue: QueueState) -> str:
-    sources = sorted({item.source or "?" for item in queue.items})
-    targets = sorted({item.move.node for item in queue.items})
-    return f"moving VMs from {some_of(sources)} to {some_of(targets)}"
+def _list_queue_keys(queue: QueueState) -> tuple[tuple[str, str], ...]:
+    return ("t", "Edit"), ("Z", "Resume" if queue.paused else "Pause")
 
 
-def _queue(queue: QueueState, migrating: list[str], *, can_stop: bool) -> Task:
+def _queue(queue: QueueState, migrating: list[str]) -> Task:
     facts = [(f"{len(queue.having(ItemState.DONE))} of {len(queue.items)} done", Tone.TEXT)]
     running, waiting = queue.having(ItemState.RUNNING), queue.having(ItemState.QUEUED)
     if queue.stopped is not None or queue.paused:
@@ -131,10 +201,9 @@ def _queue(queue: QueueState, migrating: list[str], *, can_stop: bool) -> Task:
         facts.append((f"about {duration_text(queue.eta_s)} left", Tone.TEXT))
     if running and not migrating:
         facts.append((f"{running[0].vm}: {running[0].text or 'checking'}", Tone.MUTED))
-    elif waiting:
+    elif waiting and len(queue.items) == 1:  # Several have a checklist.
         facts.append((f"next: {waiting[0].vm}", Tone.MUTED))
-    keys = (("t", "Edit"), ("Z", "Resume" if queue.paused else "Pause"), ("z", "Stop"))
-    return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys if can_stop else keys[:-1])
+    return Task(("◷ Queue", Tone.BUSY), tuple(facts), (*_list_queue_keys(queue), ("z", "Stop")))
 
 
 def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecast | None) -> Task:

@@ -43,9 +43,14 @@ class TaskPanel(Widget):
 
     tasks: reactive[tuple[Task, ...]] = reactive(())
 
+    @property
+    def room(self) -> int:
+        """Return how many lines it may take: a third of the screen."""
+        return max(3, self.app.size.height // 3)
+
     def show(self, tasks: Sequence[Task]) -> None:
-        """Draw the first of these, on at most a quarter of the screen."""
-        room = max(3, self.app.size.height // 4)
+        """Draw as many of these as there is room for."""
+        room = self.room
         if len(tasks) > room:
             more = Task((f"  and {len(tasks) - room + 1} more", Tone.MUTED), keys=(("2", "List"),))
             tasks = (*tasks[: room - 1], more)
@@ -75,8 +80,9 @@ def _line(task: Task, width: int, title_cells: int) -> Content:
     )
     title, room = styled(*task.title).stylize("bold"), max(1, width - keys.cell_length)
     facts = Content("").join(styled(f"  {text}", tone) for text, tone in task.facts)
-    if task.percent is not None:
+    if task.vm is not None:
         title = title.truncate(title_cells, ellipsis=True, pad=True)
+    if task.percent is not None:
         cells = room - title_cells - max(_FACTS_CELLS, facts.cell_length) - 1
         filled, empty = gauge_parts(task.percent, max(_NARROWEST_BAR, min(_WIDEST_BAR, cells)))
         title = Content.assemble(

@@ -73,6 +73,13 @@ class Progress(Struct, frozen=True):
     """Whether a later report says the same, so that only a verbose output needs it."""
     turn: TurnStep | None = None
 
+    @property
+    def line(self) -> str:
+        """Return the text for an operator, who must not take a command's purpose for an order."""
+        if self.is_output:
+            return f"{self.node} | {self.text}"
+        return f"vmferry will {self.text}" if self.is_command else self.text
+
 
 def note(vm: str, text: str) -> Progress:
     """Return the report of something that the operator should know, but that ends nothing."""

@@ -38,6 +38,19 @@ async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(b
         assert operator.board.selected_vm == "web1"
 
 
+async def test_an_evacuation_ticks_off_its_vms(journal):
+    backend = SimulatedBackend(3, 16, 1, 0, "calm")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        vms = [vm.id for vm in backend.cluster.vms if vm.node == "charlie"]
+        operator.board.select(vms[0])
+        await operator.press("e")
+        await operator.until(lambda: operator.app.screen.query("#confirm:focus"), "asked")
+        await confirm(operator)
+        await operator.until_sees(f"Evacuating charlie  0 of {len(vms)} done", step_s=0)
+        assert all(matches(operator, f"[·➜] {vm} → ") for vm in vms)
+        await operator.until(lambda: matches(operator, r"✔ \S+ → .*paused"), "ticked", step_s=5)
+
+
 async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, journal):
     async with at_the_app(backend, journal) as operator:
         colleague_moves(operator, "web1", "bravo")
@@ -97,8 +110,9 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         )
         await confirm(operator)
         await operator.until_sees("◔ Rolling reboot  0 of 3 done")
-        await operator.until_sees("charlie: rebooting for ", step_s=5)
+        await operator.until_sees("charlie  rebooting for ", step_s=5)
         assert operator.sees("giving up at 30:00") and operator.sees("◔ charlie")
+        assert matches(operator, "· alpha +waiting") and matches(operator, "· bravo +waiting")
         events = operator.controller.session_events
         assert not operator.sees("✖") and not events.unread
         assert any("reboot charlie" in event.text for event in events.log.events)

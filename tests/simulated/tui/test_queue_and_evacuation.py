@@ -72,6 +72,7 @@ async def test_vms_dropped_together_become_a_queue_that_can_be_changed(
         await operator.press("Z")
         await operator.until_sees("✔ finished", step_s=STRIDE_S)
         await until_arrived(operator, order(operator), "bravo")
+        await operator.until_sees("3 of 3 VMs moved live in")
         assert vm_of(operator, gone).node != "bravo"
         assert not left_behind(operator)
 
@@ -91,7 +92,7 @@ async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_ope
         await operator.until_sees("up to 1 at once")
         await operator.until_sees("1 running, 1 waiting")
         await operator.until_sees("✔ finished", step_s=STRIDE_S)
-        await operator.until_sees("finished moving")
+        await operator.until_sees("VMs moved live in")
         await until_arrived(operator, FOUR, "bravo")
         assert not left_behind(operator)
 

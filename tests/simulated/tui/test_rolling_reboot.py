@@ -128,7 +128,7 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
     hosts = backend.world.state.hosts
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await begin_with_shutdown(operator)
-        await operator.until_sees("bravo: rebooting for", step_s=3)
+        await operator.until_sees("rebooting for", step_s=3)
         assert operator.sees("mail is off") and operator.sees("z Stop after bravo")
         await operator.press("z")
         await operator.until_sees("stops after bravo")

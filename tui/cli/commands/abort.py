@@ -21,9 +21,9 @@ from backends.operations.rescue.proposal import (
 )
 from backends.operations.rescue.steps import RescueMode
 from tui.cli.completion import names_of
+from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.progress import progress_words
 from tui.cli.runner.resume import finish_entry
 from tui.cli.runner.run import NEXT_START, Invocation, invoke
 from tui.cli.runner.subject import vm_subject

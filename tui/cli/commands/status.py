@@ -24,10 +24,10 @@ from backends.model.replace import replace
 from backends.model.text import UNKNOWN, all_of, bytes_text, clock_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
+from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
 from tui.cli.present import look_up, tell, watch_migrations, with_moves
-from tui.cli.runner.progress import progress_words
 from tui.cli.session import Session
 
 if TYPE_CHECKING:

@@ -1,50 +1,26 @@
-"""Prints the progress of a workflow: with bars that are redrawn, as plain lines, or as JSON."""
+"""Prints the progress of a workflow: as a checklist, step by step, or as JSON."""
 
 from __future__ import annotations
 
-import os
-import shutil
-import sys
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
-import click
-
-from backends.analysis.moves.progress import progress_text
-from backends.model.cluster import Migration, Phase
-from backends.model.text import rate_text, span_text
+from backends.model.cluster import Phase
+from backends.model.errors import VmferryError
+from backends.operations.checklist.tracking import open_checklist
+from backends.operations.core.proposal import AnyProposal
+from backends.operations.core.steps import Progress, RunWorkflow, Stage
 from tui.cli.formats.cluster import SCHEMA, migration_document, result_document
-from tui.cli.output import STDERR, STDOUT, discard_output, emit, literal, say
-
-if TYPE_CHECKING:
-    from backends.operations.core.steps import Progress, RunWorkflow
-
-
-def progress_words(migration: Migration) -> str:
-    """Such as `copying pass 1, 41 % of 8 GiB, 118 MiB/s, …`, without unknown values."""
-    text = progress_text(migration)
-    if migration.phase is not Phase.COPYING or migration.percent is None:
-        return text
-    words = [f"{migration.phase} {text}"]
-    if migration.rate_bytes_per_s is not None:
-        words.append(rate_text(migration.rate_bytes_per_s))
-    eta_s, deadline_s = migration.eta_s, migration.deadline_s
-    may_be_late = (migration.iteration or 0) > 2 if eta_s is None else eta_s >= (deadline_s or 0)
-    if deadline_s is not None and may_be_late:
-        words.append(f"timeout in {span_text(deadline_s)}")
-    return ", ".join(words)
-
+from tui.cli.formats.migration import draw_bar, progress_words
+from tui.cli.output import STDERR, STDOUT, Cell, emit, say
+from tui.cli.runner.checklist import ChecklistPrinter
+from tui.cli.runner.region import Region, write_or_discard
 
 _LINE_EVERY_S = 5.0
 """Of a copy, in a pipe."""
 _BAR_WIDTH = 16
-_LASTING = ("guarding", "done")
+_LASTING = (Stage.GUARDING, Stage.DONE)
 """The stages whose lines stay on a terminal."""
-
-
-def _draw_bar(vm: str, migration: Migration) -> str:
-    done = round(_BAR_WIDTH * (migration.percent or 0) / 100)
-    return f"{vm} {'━' * done}{'─' * (_BAR_WIDTH - done)} {progress_words(migration)}"
 
 
 class ProgressPrinter:
@@ -53,84 +29,103 @@ class ProgressPrinter:
     The workflow goes on even if its output can no longer be written.
     """
 
-    def __init__(self, *, as_json: bool) -> None:
+    def __init__(self, *, as_json: bool, verbose: bool = False) -> None:
         self.last: Progress | None = None
         self._as_json = as_json
-        self._rewrites = sys.stderr.isatty() and os.environ.get("TERM") != "dumb" and not as_json
-        self._rows: dict[str, str] = {}
-        """What is redrawn: for each VM, its bar or what it waits for."""
-        self._drawn = 0
+        self._verbose = verbose
+        self._region = Region(may_redraw=not as_json)
+        self._checklist: ChecklistPrinter | None = None
+        self._rows: dict[str, Cell] = {}
+        """What is redrawn without a checklist: for each VM, its bar or what it waits for."""
         self._marks: dict[str, object] = {}
 
     async def follow(self, workflow: RunWorkflow) -> None:
         """Run a workflow to its end, and print its progress."""
         await workflow(self._report)
-        self.end_line()
+        self._release_rows()
 
-    def _report(self, progress: Progress) -> None:
-        if not progress.is_note:
-            self.last = progress
-        self._write(progress)
+    @contextmanager
+    def showing(self, proposal: AnyProposal) -> Iterator[None]:
+        """Show the reports of a confirmed proposal as a checklist, if it has one."""
+        backend = proposal.context.backend
+        checklist = None if self._as_json else open_checklist(proposal, backend.cluster)
+        if checklist is None:
+            yield
+            return
+        printer = ChecklistPrinter(checklist, backend, self._region, verbose=self._verbose)
+        self._checklist = printer
+        has_failed = False
+        try:
+            yield
+        except VmferryError:
+            has_failed = True
+            raise
+        finally:
+            self._checklist = None
+            if self.last is None:
+                printer.discard()
+            else:
+                printer.end(has_failed=has_failed)
 
     def print_json(self, event: str, fields: Mapping[str, object]) -> None:
         """Print one JSON line, if `--json` was given."""
         if self._as_json:
             document = {"schema": SCHEMA, "event": event, **fields}
-            _try(lambda: emit(document), STDOUT)
+            write_or_discard(lambda: emit(document), STDOUT)
 
     def print_text(self, text: str) -> None:
         """Print a line of text."""
-        self.end_line()
-        _try(lambda: say(text, err=True), STDERR)
+        if self._checklist is not None:
+            self._checklist.say([Cell(text)])
+            return
+        self._release_rows()
+        write_or_discard(lambda: say(text, err=True), STDERR)
 
-    def end_line(self) -> None:
-        """Leave what is drawn as it is, and go on below it."""
-        if self._drawn:
-            self._rows, self._drawn = {}, 0
-            _try(lambda: click.echo(err=True), STDERR)
+    def _release_rows(self) -> None:
+        self._rows = {}
+        self._region.release()
 
-    def _redraw(self, lasting: str | None) -> None:
-        """`lasting`: a line that stays, above the rows."""
-        size = shutil.get_terminal_size()
-        rows = [literal(row)[: size.columns - 1] for row in self._rows.values()][1 - size.lines :]
-        up = f"\x1b[{self._drawn - 1}A" if self._drawn > 1 else ""
-        above = "" if lasting is None else f"{literal(lasting)}\n"
-        text, self._drawn = f"\r{up}\x1b[J{above}" + "\n".join(rows), len(rows)
-        _try(lambda: click.echo(text, nl=False, err=True), STDERR)
+    def _report(self, progress: Progress) -> None:
+        if not progress.is_note:
+            self.last = progress
+        if self._as_json:
+            self.print_json("progress", _progress_document(progress))
+        elif self._checklist is not None:
+            self._checklist.take(progress)
+        elif self._region.redraws:
+            self._draw_step(progress)
+        elif self._verbose or not progress.is_detail:
+            self._log_step(progress)
 
-    def _write(self, report: Progress) -> None:
-        migration = report.migration
-        self.print_json(
-            "progress",
-            {
-                "vm": report.vm or None,
-                "stage": report.stage.value,
-                "text": report.text,
-                "migration": migration_document(migration) if migration else None,
-                "result": result_document(report.result) if report.result else None,
-            },
-        )
-        if self._rewrites:
-            lasts = report.is_command or report.is_note or report.stage.value in _LASTING
-            for name in ("", report.vm) if lasts else ():
-                self._rows.pop(name, None)
-            if not lasts:
-                row = _draw_bar(report.vm, migration) if migration else report.text
-                self._rows[report.vm] = row
-            self._redraw(report.text if lasts else None)
-        elif not self._as_json:
-            line, mark = report.text, (report.text, 0.0)
-            if migration is not None:
-                line = f"{report.vm}: {progress_words(migration)}"
-                copying_s = (migration.phase is Phase.COPYING and migration.elapsed_s) or 0
-                mark = (migration.phase.value, copying_s // _LINE_EVERY_S)
-            if mark != self._marks.get(report.vm):
-                self._marks[report.vm] = mark
-                _try(lambda: say(line, err=True), STDERR)
+    def _draw_step(self, report: Progress) -> None:
+        lasting = []
+        if report.is_command or report.is_note or report.stage in _LASTING:
+            lasting.append(Cell(report.line))
+            self._rows.pop("", None)
+            self._rows.pop(report.vm, None)
+        elif migration := report.migration:
+            bar = draw_bar(migration, _BAR_WIDTH)
+            self._rows[report.vm] = Cell(f"{report.vm} {bar} {progress_words(migration)}")
+        else:
+            self._rows[report.vm] = Cell(report.line)
+        self._region.draw([*self._rows.values()], lasting)
+
+    def _log_step(self, report: Progress) -> None:
+        line, mark = report.line, (report.line, 0.0)
+        if migration := report.migration:
+            line = f"{report.vm}: {progress_words(migration)}"
+            copying_s = (migration.phase is Phase.COPYING and migration.elapsed_s) or 0
+            mark = (migration.phase.value, copying_s // _LINE_EVERY_S)
+        if mark != self._marks.get(report.vm):
+            self._marks[report.vm] = mark
+            self.print_text(line)
 
 
-def _try(write: Callable[[], None], descriptor: int) -> None:
-    try:
-        write()
-    except OSError:
-        discard_output(descriptor)
+def _progress_document(report: Progress) -> dict[str, object]:
+    return {
+        "vm": report.vm or None,
+        "stage": report.stage.value,
+        "text": report.text,
+        "migration": migration_document(report.migration) if report.migration else None,
+        "result": result_document(report.result) if report.result else None,
+    }

@@ -97,7 +97,8 @@ class Invocation(Struct, frozen=True):
 
         async def workflow(report: ProgressCallback) -> None:
             confirmed = await obtain_consent(proposal, self.given)
-            await run_proposal(confirmed, confirmed.full_consent, report)
+            with self.printer.showing(confirmed):
+                await run_proposal(confirmed, confirmed.full_consent, report)
             require_complete()
 
         def interrupted(last: Progress | None) -> str:
@@ -131,7 +132,7 @@ def invoke(
     context.backend.accepts_shutdown = accepts_shutdown
 
     async def connected() -> None:
-        printer = ProgressPrinter(as_json=given.as_json)
+        printer = ProgressPrinter(as_json=given.as_json, verbose=given.verbose)
         await _open(context.backend, printer, wait_s)
         try:
             await context.backend.with_domains()

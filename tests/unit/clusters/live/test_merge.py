@@ -26,7 +26,7 @@ from backends.model.cluster import (
 from backends.model.replace import replace
 from backends.pacemaker.domains import Backing
 from support.core.clusters import NODES, GiB, make_cluster, vm
-from tui.cli.runner.progress import progress_words
+from tui.cli.formats.migration import progress_words
 
 UP = LibvirtStatus(HypervisorState.UP, None, 1.0)
 DOWN = LibvirtStatus(HypervisorState.DOWN, "connection refused", 5.0)

@@ -1,0 +1,1 @@
+"""Turns reports and cluster states into the checklist that both front ends show. Pure."""

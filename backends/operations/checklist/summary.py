@@ -1,0 +1,51 @@
+"""Sums up a closed checklist in one line."""
+
+from __future__ import annotations
+
+from backends.model.checklist import Status
+from backends.model.migration import pause_text
+from backends.model.text import some_of, span_text
+from backends.operations.checklist.tracking import Checklist
+from backends.operations.checklist.trips import Trip
+
+_SHORTFALLS = {
+    Status.FAILED: "the move of {} went wrong",
+    Status.ACTIVE: "{} still on the way",
+    Status.UNKNOWN: "the state of {} is not known",
+    Status.UNDONE: "{} not moved",
+}
+
+
+def summarize(checklist: Checklist, now: float) -> str:
+    """Return the summary, which is empty if the checklist has no lines."""
+    if not checklist.items:
+        return ""
+    took = span_text(now - checklist.began_at)
+    if checklist.nodes:
+        return _summarize_turns(checklist, took)
+    trips = checklist.vms
+    done = [trip for trip in trips if trip.status is Status.DONE]
+    live = [trip for trip in done if trip.was_live]
+    vms = "VM" if len(trips) == 1 else "VMs"
+    parts = [f"{len(live)} of {len(trips)} {vms} moved live in {took}{_describe_pause(live)}"]
+    for text in dict.fromkeys(trip.text for trip in done if not trip.was_live):
+        parts.append(f"{some_of([trip.name for trip in done if trip.text == text])} {text}")
+    for status, wording in _SHORTFALLS.items():
+        if names := [trip.name for trip in trips if trip.status is status]:
+            parts.append(wording.format(some_of(names)))
+    return "; ".join(parts)
+
+
+def _summarize_turns(checklist: Checklist, took: str) -> str:
+    """Give only the figures. The operation's own last line has the nodes, of earlier runs too."""
+    trips = [each for each in checklist.log if isinstance(each, Trip)]
+    live = [trip for trip in trips if trip.status is Status.DONE and trip.was_live]
+    migrations = "migration" if len(live) == 1 else "migrations"
+    return f"this run took {took}, with {len(live)} live {migrations}{_describe_pause(live)}"
+
+
+def _describe_pause(live: list[Trip]) -> str:
+    pauses_ms = [trip.result.pause_ms if trip.result else None for trip in live]
+    if not pauses_ms or None in pauses_ms:
+        return ""  # The one that is not known may be the longest.
+    return f", longest pause {pause_text(max(each or 0 for each in pauses_ms))}"

@@ -1,0 +1,103 @@
+"""Judges how far one VM has come on its way to another node."""
+
+from __future__ import annotations
+
+from backends.analysis.op_history import Call, calls, was_started
+from backends.analysis.states import standing_text
+from backends.model.checklist import Item, Status
+from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
+from backends.model.migration import MigrationResult
+from backends.model.replace import replace
+
+_AT_REST = (VMState.RUNNING, VMState.PAUSED)
+
+
+class Trip(Item, frozen=True):
+    """The line of a VM, with what it takes to judge it. Without a target, the VM is to stop."""
+
+    calls: tuple[Call, ...] = ()
+    """The VM's history at the beginning, which tells a restart from a live migration."""
+    may_stop: bool = False
+    has_begun: bool = False
+    was_live: bool = False
+    result: MigrationResult | None = None
+
+
+def plan_trip(vm: VM, target: str | None, *, may_stop: bool) -> Trip:
+    return Trip(vm.id, source=vm.node, target=target, calls=calls(vm), may_stop=may_stop)
+
+
+def follow(trip: Trip, migration: Migration) -> Trip:
+    """Return the line of a VM that migrates, or that Pacemaker has queued."""
+    if migration.phase is Phase.WAITING:
+        return _mark(trip, Status.WAITING, "waiting")
+    active = _mark(trip, Status.ACTIVE, migration.activity)
+    target = migration.target or trip.target
+    return replace(active, target=target, migration=migration, has_begun=True)
+
+
+def arrive(trip: Trip, vm: VM, node: str, result: MigrationResult | None) -> Trip:
+    """Return the line of a VM that has reached this node."""
+    was_restarted = was_started(trip.calls, vm)
+    if was_restarted and not trip.may_stop:
+        return _mark(trip, Status.FAILED, f"was restarted, and is on {node}")
+    if node == trip.source:
+        return _mark(trip, Status.UNDONE, f"is back on {node}")
+    trip = replace(trip, target=node, result=result or trip.result, was_live=not was_restarted)
+    if was_restarted:
+        return _mark(trip, Status.DONE, "restarted, as confirmed")
+    return _mark(trip, Status.DONE, trip.result.figures if trip.result else "moved live")
+
+
+def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
+    """Update a line from the cluster's state. No report tells of the moves that Pacemaker makes by
+    itself, as after a standby."""
+    vm = cluster.vm(trip.name)
+    if trip.status.has_ended or vm is None or cluster.stale_pacemaker() is not None:
+        return trip
+    if migration := cluster.migration(vm.id):
+        return follow(trip, migration)
+    if vm.state not in _AT_REST or vm.node is None:
+        return _mark(trip, Status.ACTIVE, _describe(vm))
+    if vm.node == trip.source:
+        has_turned_back = trip.status is Status.ACTIVE
+        return _mark(trip, Status.WAITING, _describe(vm)) if has_turned_back else trip
+    if trip.may_stop and was_started(trip.calls, vm):
+        return arrive(trip, vm, vm.node, None)
+    # Only the operation can say that it went well.
+    return _mark(trip, Status.ACTIVE, "checking its arrival")
+
+
+def close_trip(trip: Trip, cluster: Cluster) -> Trip:
+    """Return the last line of a VM. An arrival counts only if it still holds."""
+    vm = cluster.vm(trip.name)
+    if vm is None or cluster.stale_pacemaker() is not None:
+        is_known = trip.status.has_ended
+        return trip if is_known else _mark(trip, Status.UNKNOWN, "its state is not known")
+    if migration := cluster.migration(vm.id):
+        is_queued = migration.phase is Phase.WAITING
+        return _mark(trip, Status.ACTIVE, "queued in Pacemaker" if is_queued else "still migrating")
+    if vm.state not in _AT_REST or vm.node is None:
+        return _close_without_guest(trip, vm)
+    if vm.node != trip.source or trip.status.has_ended or was_started(trip.calls, vm):
+        return arrive(trip, vm, vm.node, None)
+    if trip.has_begun:
+        return _mark(trip, Status.FAILED, f"did not arrive, and {_describe(vm)}")
+    return _mark(trip, Status.UNDONE, f"still on {vm.node}")
+
+
+def _close_without_guest(trip: Trip, vm: VM) -> Trip:
+    if vm.state is VMState.STOPPED and trip.may_stop and trip.target is None:
+        return _mark(trip, Status.DONE, "stopped, as confirmed")
+    if vm.is_disabled:  # Somebody wants it off, which is no fault of its move.
+        return trip if trip.status is Status.DONE else _mark(trip, Status.UNDONE, _describe(vm))
+    is_restarting = vm.state in (VMState.STOPPING, VMState.STARTING) and trip.may_stop
+    return _mark(trip, Status.ACTIVE if is_restarting else Status.FAILED, _describe(vm))
+
+
+def _mark(trip: Trip, status: Status, text: str) -> Trip:
+    return replace(trip, status=status, text=text, migration=None)
+
+
+def _describe(vm: VM) -> str:
+    return standing_text(vm).removeprefix(f"{vm.id} ")
