@@ -81,7 +81,7 @@ async def test_a_target_that_has_become_full(backend: SimulatedBackend) -> None:
 async def test_two_that_go_together_need_room_together(backend: SimulatedBackend) -> None:
     host = backend.world.state.hosts[TARGET]
     guests = list(backend.world.state.on(SOURCE))[:2]
-    used = sum(each.memory_bytes for each in backend.world.state.on(TARGET))
+    used = backend.cluster.node(TARGET).memory_used_bytes
     host.memory_bytes = used + max(each.memory_bytes for each in guests)
     first, second = (each.id for each in guests)
     assert await blocking(backend, first) == [] == await blocking(backend, second)
