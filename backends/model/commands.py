@@ -102,6 +102,16 @@ def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
     return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
 
 
+def pin(places: Mapping[str, str]) -> Command:
+    """Return the temporary edit that keeps VMs on the nodes where they run."""
+    told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
+    return for_now(replace(move_together(places), purpose=f"keep {told}"))
+
+
+def unpin(places: Mapping[str, str]) -> tuple[Command, ...]:
+    return tuple(permanent(clear_move(vm, node)) for vm, node in places.items())
+
+
 def clear_node_history(vm: str, node: str) -> Command:
     """Delete the VM's operation history on a node where it does not run, and probe it there.
 

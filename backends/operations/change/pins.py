@@ -36,8 +36,8 @@ async def plan_pins(
     """Return the VMs to pin, and what Pacemaker does then. `actions`: what it does without pins."""
     cluster = backend.cluster
     stopped = stopped_guests(cluster, actions)
-    vms = _list_pinnable(cluster, stopped)
-    if not vms or not await _may_pin(backend, vms):
+    vms = list_pinnable(cluster, stopped)
+    if not vms or not await may_pin(backend, vms):
         return (), actions
     while vms:
         names = tuple(vm.id for vm in vms)
@@ -64,7 +64,7 @@ def pin_stops(
     cluster: Cluster, stops: Sequence[Command], pinned: Sequence[str]
 ) -> tuple[Command, ...]:
     """Return the stops as one write with the pins, each for the node where its VM runs now."""
-    pins = [_pin(vm) for vm in _list_pinnable(cluster, pinned)]
+    pins = [_pin(vm) for vm in list_pinnable(cluster, pinned)]
     return commands.together("stop", (*stops, *pins)) if pins else tuple(stops)
 
 
@@ -123,7 +123,7 @@ async def _try_removal(run: Run, pins: Sequence[Pin]) -> str | None:
 
 
 def _list_pinned(cluster: Cluster, pins: Sequence[Pin]) -> list[str]:
-    return [name for name, node in pins if _has_pin(cluster.vm(name), node)]
+    return [name for name, node in pins if has_pin(cluster.vm(name), node)]
 
 
 def _list_sent(run: Run) -> list[Pin]:
@@ -136,7 +136,7 @@ def _list_sent(run: Run) -> list[Pin]:
     return sorted({(each.resources[0], each.node or "") for each in sent})
 
 
-def _list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
+def list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
     """Leave out VMs that have a preference, because a pin has the same id and would replace it."""
     vms = filter(None, map(cluster.vm, names))
     return [vm for vm in vms if vm.node is not None and _find_preference(vm) is None]
@@ -146,7 +146,7 @@ def _find_preference(vm: VM) -> Constraint | None:
     return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
 
 
-def _has_pin(vm: VM | None, node: str) -> bool:
+def has_pin(vm: VM | None, node: str) -> bool:
     """Return whether the pin is still there. A colleague's move replaces it."""
     preference = _find_preference(vm) if vm else None
     return preference is not None and preference.node == node and preference.expires is None
@@ -158,8 +158,8 @@ def _stays(vm: VM, actions: Sequence[Action]) -> bool:
     return {each.target for each in own if each.target} == {vm.node}
 
 
-async def _may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
-    """Return whether this login may write constraints and records. If not, it can still restart."""
+async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
+    """Return whether this login may write constraints and records. If not, it gets no pins."""
     like_records = [commands.set_maintenance(vm.id) for vm in vms]
     try:
         doubt = await backend.require_permission([*map(_pin, vms), *like_records])

@@ -152,6 +152,8 @@ def _derive_row(
         row = replace(row, fate=Fate.FAILS, why=failure)
     elif last.target == first.source and not proposal.in_turns:
         row = replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
+    elif last.target not in (None, first.target) and not (proposal.in_turns or proposal.verdicts):
+        row = replace(row, target=last.target, why=f"by way of {first.target}")
     elif busy is not None:
         row = replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
     return row

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 
+from backends.analysis.constraints import clear_command
 from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
-from backends.analysis.stops import stopped_guests, stops_guest
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.doctor.advice import (
     adjust_verdict,
@@ -31,6 +32,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import STUCK_AFTER_S, require_node, require_vm, settled
 from backends.operations.core.waiter import Waiter
 from backends.operations.evacuation.goal import EmptyNode
+from backends.operations.evacuation.pins import Pins, list_displaced, plan_pins
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     EvacuationPlan,
@@ -42,8 +44,11 @@ from backends.operations.evacuation.rules import (
     with_risks,
 )
 from backends.operations.move.planner import (
+    AcceptedMoves,
     FixedTargets,
     MovePlanner,
+    Targets,
+    list_arrivals,
     why_harmful,
 )
 
@@ -64,8 +69,9 @@ async def plan_evacuation(
     protect: bool = False,
     wished: Mapping[str, str] = MappingProxyType({}),
     edits: PlanEdits = NO_EDITS,
+    way: EvacuationWay = EvacuationWay.VM_BY_VM,
 ) -> EvacuationPlan:
-    """Plan the evacuation of a node, both by standby and VM by VM. Sends nothing.
+    """Plan the evacuation of a node. Sends nothing. A plan by standby has no moves.
 
     `protect`: plan with `on-fail=block` set first, so that no failure restarts a guest and several
     VMs can migrate at the same time. `wished`: the nodes that VMs go to if they can. With the
@@ -83,12 +89,20 @@ async def plan_evacuation(
     report = report or doctor.Report(())
     planner = MovePlanner(backend)
     goal = EmptyNode(planner, cluster, node, standby, report, edits)
-    accepted = await planner.plan(goal, trusted=await goal.find_candidates(wished))
-    targets, moves = accepted.targets, accepted.actions
-    arriving = {each.resource for each in moves if each.target == node != each.source}
-    if newcomers := {*filter(cluster.vm, arriving)} - {each.resource for each in standby}:
-        standby += await _predict_stops(backend, node, targets, newcomers)
-    plan = make_evacuation_plan(cluster, node, standby, targets, moves)
+    if way is EvacuationWay.STANDBY:
+        accepted = AcceptedMoves({}, (), {})
+    else:
+        accepted = await planner.plan(goal, trusted=await goal.find_candidates(wished))
+    targets = accepted.targets
+    pins, moves = await plan_pins(backend, node, accepted)
+    clearing: tuple[Action, ...] = ()
+    if pins or _may_end_elsewhere(cluster, node, targets, moves, standby):
+        later, clearing = await _predict_end(backend, node, targets, pins, moves)
+        unmoved = (each for each in later if each.resource not in targets)
+        standby = (*(each for each in standby if each.resource in targets), *unmoved)
+        clearing = (*(each for each in later if each.resource in targets), *clearing)
+    plan = make_evacuation_plan(cluster, node, standby, targets, moves, clearing)
+    plan = replace(plan, pins=pins)
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
@@ -101,16 +115,40 @@ async def plan_evacuation(
     return plan
 
 
-async def _predict_stops(
-    backend: Backend, node: str, targets: Mapping[str, str], newcomers: Collection[str]
-) -> tuple[Action, ...]:
-    """The moves may make room on the node for other VMs, which the standby then has to stop."""
-    steps = [commands.moves(targets), commands.standby(node, on=True)]
-    return tuple(
-        each
-        for each in await predict_side_effects(backend, steps)
-        if each.resource in newcomers and each.source == node and stops_guest(backend.cluster, each)
-    )
+def _may_end_elsewhere(
+    cluster: Cluster,
+    node: str,
+    targets: Targets,
+    moves: Sequence[Action],
+    standby: Sequence[Action],
+) -> bool:
+    """Return whether the moves and the standby, each simulated alone, may not tell the end."""
+    if not targets:
+        return False
+    if list_displaced(cluster, node, (*moves, *standby)):
+        return True
+    if any(each.target == node and cluster.vm(each.resource) for each in moves):
+        return True  # A stopped VM starts in the room that the moves make.
+    # Only its stickiness keeps a VM on a node that the scheduler would not have chosen.
+    return not targets.items() <= list_arrivals(standby).items()
+
+
+async def _predict_end(
+    backend: Backend, node: str, targets: Targets, pins: Pins, moves: Sequence[Action]
+) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
+    """Return what follows the moves: at the standby, and at the removal of the constraints."""
+    steps = [commands.pin(pins)] if pins else []
+    steps += [commands.moves(targets), commands.standby(node, on=True)]
+    in_standby = await predict_side_effects(backend, steps)
+    clears = (clear_command(require_vm(backend.cluster, vm), to) for vm, to in targets.items())
+    steps += commands.together("clear", (*clears, *commands.unpin(pins)))
+    cleared = await predict_side_effects(backend, steps)
+    return _list_new(in_standby, moves), _list_new(cleared, in_standby)
+
+
+def _list_new(actions: Sequence[Action], earlier: Sequence[Action]) -> tuple[Action, ...]:
+    known = {each.what for each in earlier}
+    return tuple(each for each in actions if each.what not in known)
 
 
 async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> EvacuationPlan:
@@ -135,7 +173,8 @@ async def _leave_behind(
         return f"its move would take {all_of(along)} along" if along else None
 
     targets = {move.vm: move.node for move in plan.moves if move.vm not in staying}
-    accepted = await MovePlanner(backend).plan(FixedTargets(targets, why_not))
+    planner = MovePlanner(backend, [commands.pin(plan.pins)] if plan.pins else [])
+    accepted = await planner.plan(FixedTargets(targets, why_not))
     reasons = {**staying, **accepted.rejected}
     vms = tuple(
         replace(
@@ -150,7 +189,8 @@ async def _leave_behind(
         else each
         for each in plan.vms
     )
-    return replace(plan, vms=vms, by_moves=accepted.actions)
+    pins = plan.pins if accepted.targets else {}
+    return replace(plan, vms=vms, by_moves=accepted.actions, pins=pins)
 
 
 async def wait_until_plannable(

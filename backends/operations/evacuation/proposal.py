@@ -74,7 +74,7 @@ async def propose_evacuation(
     try:
         context = await with_report(context, awaits_jobs=True)
         plan, shutdown = await asyncio.gather(
-            plan_evacuation(backend, node, context.report, protect=protect, edits=edits),
+            plan_evacuation(backend, node, context.report, protect=protect, edits=edits, way=way),
             _judge_shutdown(context, node),
         )
         await sampling
@@ -226,6 +226,9 @@ def _effects(
         unless = f"unless you confirm the stop of {some_of(stopped)}"
         when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
         yield Remark(f"{node} is not put into standby {when}", Level.CAUTION)
+    if plan.pins:
+        until = "meanwhile" if is_whole else f"until {node} is fully evacuated"
+        yield Remark(f"constraints keep {some_of([*plan.pins])} in place {until}")
     for action in plan.side_effects(way, standby=is_whole):
         onto = ", onto the node that is being emptied" if action.target == node else ""
         level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN

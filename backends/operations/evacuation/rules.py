@@ -110,13 +110,19 @@ class EvacuationPlan(Struct, frozen=True):
     by_moves: tuple[Action, ...] = ()
     """What the scheduler does in response to the live moves."""
     by_standby: tuple[Action, ...] = ()
-    """What it does in response to the standby alone."""
+    """What it does in response to the standby. For a VM that has a move: if that were not made."""
+    by_clearing: tuple[Action, ...] = ()
+    """What it does once the constraints are removed, as it may without stickiness."""
+    pins: Mapping[str, str] = field(default_factory=dict)
+    """The VMs of other nodes that are kept in place during the moves, with their nodes."""
 
     def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """What the scheduler does. `standby`: whether the node is put into standby."""
         moved = {move.vm for move in self.moves if way is EvacuationWay.VM_BY_VM}
         rest = (each for each in self.by_standby if standby and each.resource not in moved)
-        return tuple({a.what: a for a in (*(self.by_moves if moved else ()), *rest)}.values())
+        first = self.by_moves if moved else ()
+        last = self.by_clearing if moved and standby else ()
+        return tuple({each.what: each for each in (*first, *rest, *last)}.values())
 
     def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """The actions that are not the outcome of one of its VMs."""
@@ -198,7 +204,9 @@ class EvacuationPlan(Struct, frozen=True):
         ends = (allow_reboot or not self.interrupted(way)) and not self.forbidding_standby(way)
         rest = [leaving for leaving in self.vms if leaving.target is None]
         end = (*_forgets(rest, way), standby) if ends else ()
-        return (*self.protections, *self._there(), *end, *back)
+        pin = [build_commands.pin(self.pins)] if self.pins else []
+        unpin = build_commands.unpin(self.pins)
+        return (*self.protections, *pin, *self._there(), *end, *back, *unpin)
 
     def _there(self) -> Iterator[Command]:
         """The commands for the live moves, in the batches that the queue would start."""
@@ -250,15 +258,17 @@ def make_evacuation_plan(
     standby: Sequence[Action],
     targets: Mapping[str, str],
     moves: Sequence[Action] = (),
+    clearing: Sequence[Action] = (),
 ) -> EvacuationPlan:
     """The plan for a node. `standby`: what the scheduler would do in response to a standby.
     `targets`: where a move would migrate each VM live. `moves`: what it would do in response to
-    these moves."""
-    stops = [action for action in moves if stops_guest(cluster, action)]
-    stops += [action for action in standby if stops_guest(cluster, action)]
+    these moves, and `clearing` to the removal of their constraints."""
+    stops = [each for each in (*moves, *standby, *clearing) if stops_guest(cluster, each)]
     planned = {action.resource: action for action in (*standby, *stops)}
     here = [vm.id for vm in on_node(cluster, node)]
-    names = dict.fromkeys((*targets, *here, *stopped_guests(cluster, (*standby, *moves))))
+    names = dict.fromkeys(
+        (*targets, *here, *stopped_guests(cluster, (*standby, *moves, *clearing)))
+    )
     vms = [vm for vm in map(cluster.vm, names) if vm is not None]
     plan = EvacuationPlan(
         node=node,
@@ -267,6 +277,7 @@ def make_evacuation_plan(
         ),
         by_moves=tuple(moves),
         by_standby=tuple(standby),
+        by_clearing=tuple(clearing),
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
         cluster=cluster,
         version=cluster.version,

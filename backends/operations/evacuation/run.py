@@ -8,18 +8,21 @@ from backends.analysis.constraints import removable
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.moves.queue import ItemState, Move
 from backends.analysis.op_history import calls
+from backends.analysis.stops import stopped_guests
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
     note,
 )
 from backends.operations.evacuation.latecomers import find_latecomers
+from backends.operations.evacuation.pins import find_pins, remove_pins, set_pins
 from backends.operations.evacuation.plan import objection
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
@@ -121,12 +124,13 @@ class Evacuation:
     ) -> None:
         node, queue = intent.node, self.queue
         residents = {vm.id for vm in on_node(run.cluster, node)}
-        if queue is not None:
-            try:
+        try:
+            await set_pins(run, node, self._plan.pins if queue is not None else {})
+            if queue is not None:
                 await queue.run(run.report)
                 await self._move_restarted(queue)
-            except VmferryError as failure:
-                await give_up(run, intent, failure)
+        except VmferryError as failure:
+            await give_up(run, intent, failure)
         await wait_for_copies(run, Stage.PREPARING)
         remaining = still_there(run.cluster, node, staying)
         arrivals = [
@@ -136,6 +140,10 @@ class Evacuation:
         ]
         own = describe_remaining(node, [each for each in remaining if each.vm in residents])
         stays = "; ".join(filter(None, (own, *arrivals)))
+        # The standby's own check would miss these stops, because they come after it.
+        late = stopped_guests(run.cluster, self._plan.by_clearing)
+        if not stays and (unconfirmed := [each.vm for each in staying if each.vm in late]):
+            stays = f"a complete evacuation would stop {all_of(unconfirmed)}"
         if queue is not None and queue.state.stopped is not None:
             stays = describe_stopped_queue(run.cluster, node)
         if stays:
@@ -144,7 +152,7 @@ class Evacuation:
         if queue is not None:
             intent = await self._move_latecomers(run, intent)
         intent = await to_standby(run, intent, self._before_standby)
-        await _finish(run, intent)
+        await _finish(run.allowing(intent.consented) if late else run, intent)
 
     async def _move_restarted(self, queue: MoveQueue) -> None:
         """Move the VMs that were stopped in their turn, and run on the node again. Like latecomers,
@@ -219,7 +227,10 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
     known = run.cluster.node(intent.node)
     if known is None or known.standby:
         await _finish(run, intent)
-    elif not moved_by(run, intent):
+        return
+    if not moved_by(run, intent):
+        await remove_pins(run, may_migrate=True)
+    if not moved_by(run, intent) and not find_pins(run):
         run.entry.close("nothing had moved")
         run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
     else:

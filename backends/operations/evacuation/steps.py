@@ -38,6 +38,7 @@ from backends.operations.core.steps import (
     settled,
 )
 from backends.operations.evacuation.latecomers import require_safe_departure
+from backends.operations.evacuation.pins import describe_pins, find_pins, list_removals, remove_pins
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     active_resources,
@@ -119,6 +120,7 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
     mode = "in standby" if known is not None and known.standby else "not in standby"
     state = f"{node} is {mode}, and has {_names(stay) or 'nothing'} on it"
     fixes = [cause.fix] if cause.fix else []
+    fixes += describe_pins(run)
     if held:
         fixes.append(
             f"the constraints of {_names(held)} remain, because these VMs would return without "
@@ -192,11 +194,13 @@ def _standing(cluster: Cluster, evacuee: Evacuee, vm: VM, node: str) -> MoveOutc
     return outcome_so_far(evacuee.calls, vm, place or "", in_flight=in_flight)
 
 
-async def clear(run: Run, intent: EvacuationIntent) -> None:
+async def clear(run: Run, intent: EvacuationIntent, *, is_partial: bool = False) -> None:
     """Remove the constraints of the moves, except where that would bring a VM back to the node or
-    harm a guest."""
+    harm a guest. Remove the pins too. `is_partial`: keep them if VMs would move without them."""
     await wait_for_copies(run, Stage.CLEARING)
     await run.supervisor.wait_for_rescues()
+    if find_pins(run):
+        await _clear_pins(run, intent, is_partial=is_partial)
     vms = _vms_with_move_constraint(run, intent)
     if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
         for vm in vms:
@@ -204,6 +208,15 @@ async def clear(run: Run, intent: EvacuationIntent) -> None:
     await wait_for_copies(run, Stage.CLEARING)
     if kept := _vms_with_move_constraint(run, intent):
         await _clear_returned(run, intent, kept)
+
+
+async def _clear_pins(run: Run, intent: EvacuationIntent, *, is_partial: bool) -> None:
+    vms = [*_vms_with_move_constraint(run, intent), *find_pins(run)]
+    node = run.cluster.node(intent.node)
+    if node is not None and node.standby:
+        await _remove_constraints(run, intent, vms)  # All in one write, as the plan has it.
+    await remove_pins(run, may_migrate=not is_partial)
+    await settled(run.backend, vms)  # Pacemaker may now spread them anew.
 
 
 async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[str]) -> None:
@@ -228,12 +241,11 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
 
     def list_edits(cluster: Cluster) -> list[Command]:
         own = {*_vms_with_move_constraint(run, intent)} & {*vms}
-        return [
-            edit
-            for each in intent.evacuees
-            if each.vm in own
-            for edit in clearing_own(require_vm(cluster, each.vm), each.target, each.removed)
-        ]
+        edits = []
+        for each in intent.evacuees:
+            if each.vm in own:
+                edits += clearing_own(require_vm(cluster, each.vm), each.target, each.removed)
+        return [*edits, *list_removals(run, vms)]
 
     async def require_to_stay_away() -> None:
         for action in await run.backend.simulate(list_edits(run.cluster)):
@@ -326,6 +338,8 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
         elif vm.node is None:
             words = f"{vm.id} {state_text(vm)}"
             (restarted if evacuee.reboot else wrong).append(words)
+        elif evacuee.reboot and was_started(evacuee.calls, vm):
+            restarted.append(vm.id)  # That may have come only with the end of its pin.
         elif vm.id not in rebooted:
             # One that an earlier evacuation moved is only here for its constraint.
             if not set(calls(vm)) <= set(evacuee.calls):
@@ -342,6 +356,7 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
     wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(run, intent)]
     guarded = (r.resource for r in run.records if r.maintenance and r.cause == r.resource)
     wrong += [f"{vm} stays in maintenance mode" for vm in guarded]
+    wrong += describe_pins(run)
     wrong += describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:
@@ -404,7 +419,7 @@ def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
 async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None:
     """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
     The node does not go into standby."""
-    await clear(run, intent)
+    await clear(run, intent, is_partial=True)
     cluster, node = run.cluster, intent.node
     gone = {
         vm.id: each.target
@@ -414,7 +429,7 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
         and each.target
         and node not in (vm.node, *vm.nodes)
     }
-    known = describe_kept(cluster, gone)
+    known = "; ".join((describe_kept(cluster, gone), *describe_pins(run)))
     state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
     run.entry.close(f"left behind: {stays}")
     text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"
