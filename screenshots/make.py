@@ -160,6 +160,14 @@ async def migrating(shot: Still) -> None:
         await shot.wait(1)
 
 
+async def patch_day(shot: Still) -> None:
+    shot.app.get_default_screen().controller.reboot.update = "dnf -y upgrade"
+    shot.app.get_default_screen().action_start("rolling_reboot")
+    await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
+    await shot.pilot.press("w")
+    await shot.until(lambda: bool(shot.app.screen.query("#word:focus")))
+
+
 async def rolling_reboot(shot: Still) -> None:
     shot.app.get_default_screen().action_start("rolling_reboot")
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus, #word:focus")))
@@ -211,6 +219,7 @@ PICTURES = {
     "board": Picture(board),
     "plan": Picture(plan, size=(80, 24)),
     "migrating": Picture(migrating, cluster=(3, 12), size=(140, 32)),
+    "patch-day": Picture(patch_day, cluster=(8, 24), size=(80, 24)),
     "rolling-reboot": Picture(rolling_reboot),
     "doctor": Picture(doctor, "unfit"),
     "why": Picture(why, "night"),

@@ -22,8 +22,7 @@ _HEADINGS = {
     Fate.STARTS: ("✔", "starts", "start"),
 }
 _NAME_WIDTH = 20
-_GRID_WIDTH = 70
-"""With its label."""
+_GRID_WIDTH = 64
 
 
 class Group(Struct, frozen=True):
@@ -91,19 +90,14 @@ def describe_shortages(memory: Iterable[Memory], verb: str = "OVERFILLS") -> str
     return f"{verb} {some_of(short)}{when}" if short else ""
 
 
-def name_memory(memory: Sequence[Memory]) -> str:
-    """Return the label of the table: a plan of several turns has peaks, not an afterwards."""
-    return "Peak memory" if any(each.while_empty for each in memory) else "Memory"
-
-
 def tabulate_memory(memory: Sequence[Memory]) -> Iterator[list[tuple[str, Memory]]]:
     """Yield lines of equally wide cells, such as `alpha 68→96%`."""
     for huge_pages in (False, True):
         pools = [each for each in memory if each.huge_pages is huge_pages]
-        texts = [f"{_name(each)} {_describe_use(each)}" for each in pools]
+        texts = [f"{_name(each)} {describe_use(each)}" for each in pools]
         width = max(map(len, texts), default=0) + 2
         cells = [(text.ljust(width), each) for text, each in zip(texts, pools, strict=True)]
-        columns = max(1, (_GRID_WIDTH - len(name_memory(memory))) // width)
+        columns = max(1, _GRID_WIDTH // width)
         yield from (cells[start : start + columns] for start in range(0, len(cells), columns))
 
 
@@ -111,7 +105,7 @@ def _name(memory: Memory) -> str:
     return f"{memory.node}'s huge pages" if memory.huge_pages else memory.node
 
 
-def _describe_use(memory: Memory) -> str:
+def describe_use(memory: Memory) -> str:
     if memory.free is None:
         return "not known"
     if not memory.total:

@@ -80,6 +80,8 @@ async def confirm(operator: Operator) -> None:
     """With Enter, once the dialog can be answered; where the cluster has changed meanwhile, the new
     plan is read and confirmed."""
     app, dialog = operator.app, operator.app.screen
+    if app.focused is None and operator.sees("Tab Done"):  # Enter would act on a row
+        await operator.press("tab")
     await operator.until(lambda: bool(dialog.query("#confirm:focus, #word:focus")), "asked")
     await operator.until_sees("Cancel")
     await operator.until(  # an Enter from before that is ignored

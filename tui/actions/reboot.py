@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain, repeat
 
+from textual.content import Content
+
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.overview import NodeRow, Overview
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import some_of
@@ -19,25 +22,30 @@ from backends.operations.core.protection import protections
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.outdated import outdated
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.progress import reboot_of, unfinished_reboot
 from backends.operations.reboot.proposal import (
+    find_failed_update,
+    lock_reboot,
     propose_end,
     propose_reboot,
     propose_rest,
 )
 from backends.operations.reboot.readiness import Examination, find_problems
-from backends.operations.reboot.rules import Turn, members
+from backends.operations.reboot.rules import Turn, in_order, members
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Choices,
     Confirmation,
+    Replan,
     Switch,
+    Table,
     Then,
     plain,
     refused,
 )
 from tui.dialogs.proposal import proposal_dialog
+from tui.dialogs.update import UpdateDialog
 from tui.session.queue import QueueService
 from tui.session.reboot import RebootService
 from tui.session.runner import ActionRunner
@@ -62,33 +70,49 @@ class _Draft:
     is_protected: bool
     """Whether `on-fail=block` is set without being chosen."""
     editor: PlanEditor
-    options: Choices = field(default_factory=Choices)
+    options: Choices
+    own_node: str | None = None
     examination: Examination | None = None
     fixes: int = 0
     """How many of the editor's fixes the examination has seen."""
     needing: Mapping[str, str] = field(default_factory=dict)
     """The nodes that need a reboot, and why."""
 
-    def switches(
-        self, cluster: Cluster, turns: Sequence[Turn], undecided: Sequence[str] = ()
-    ) -> Iterator[Switch]:
-        planned = {turn.node for turn in turns}
-        nodes, chosen = members(cluster), self.chosen_nodes(cluster)
-        if undecided:  # first, so that many nodes do not push them out of sight
-            yield self.options.switch("restart", "r", f"restart {some_of(undecided)} elsewhere")
-            yield self.options.switch("shut down", "w", "or shut down while the node is away")
+    def list_node_switches(self, cluster: Cluster, turns: Sequence[Turn]) -> Iterator[Switch]:
+        planned, chosen = {turn.node for turn in turns}, self.chosen_nodes(cluster)
+        nodes = in_order(cluster, members(cluster), self.own_node)
         for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
-            why = self.needing.get(node)
-            switch = self.nodes.switch(node, key, f"{node} ({why})" if why else node)
+            switch = self.nodes.switch(node, key, self.needing.get(node, ""))
             if node in chosen and node not in planned:  # unchosen, it would hide what it needs
                 vms = [vm.id for vm in on_node(cluster, node)]
                 switch = replace(switch, turn=partial(self.editor.include, vms))
-            yield replace(switch, on=node in planned)
-        if 0 < len(self.needing) < len(nodes):
+            yield replace(switch, on=node in planned, node=node)
+
+    def list_options(
+        self, cluster: Cluster, undecided: Sequence[str], ask_update: Callable[[Replan], None]
+    ) -> Iterator[Switch]:
+        if undecided:
+            vms = f"{len(undecided)} VMs" if undecided[1:] else undecided[0]
+            yield self._either("restart", "shut down", "r", f"restart {vms} elsewhere")
+            yield self._either("shut down", "restart", "w", "or shut down during the turn")
+        yield self.options.switch(Pause.BEFORE, "p", "pause when a node is empty")
+        yield self.options.switch(Pause.AFTER, "e", "pause when it is back")
+        update = self.options.switch("update", "u", "run an update command")
+        yield update if update.on else replace(update, ask=ask_update)
+        if 0 < len(self.needing) < len(members(cluster)):
             yield self.options.switch("outdated", "n", "only outdated nodes")
-        yield self.options.switch("pause", "e", "pause each time a node is back")
         if not self.is_protected and protections(cluster.vms):
-            yield self.options.switch("protect", "b", "on-fail=block during each migration")
+            yield self.options.switch("protect", "b", "on-fail=block while migrating")
+
+    def _either(self, name: str, other: str, key: str, text: str) -> Switch:
+        """Return a checkbox that unticks the other one."""
+        switch = self.options.switch(name, key, text)
+
+        def turn() -> None:
+            switch.turn()
+            self.options.untick(other)
+
+        return replace(switch, turn=turn)
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
         nodes = self.needing if "outdated" in self.options else members(cluster)
@@ -139,6 +163,7 @@ class RollingRebootAction:
                     Choices(*nodes or members(runner.backend.cluster)),
                     runner.policy.protect,
                     PlanEditor(runner, self._on_fixed),
+                    Choices("update") if self._reboot.update else Choices(),
                 ),
             )
             runner.propose("Reboot the nodes one after the other", make)
@@ -152,14 +177,19 @@ class RollingRebootAction:
             )
             draft.fixes = draft.editor.fixes
         context = replace(draft.editor.context, report=draft.examination.report)
+        ask_update = partial(self._ask_update, draft.options, self._reboot.update)
         if not (nodes := draft.chosen_nodes(backend.cluster)):
-            switches = tuple(draft.switches(backend.cluster, ()))
-            return Confirmation((plain("Choose at least one node."),), switches=switches)
+            switches = tuple(draft.list_node_switches(backend.cluster, ()))
+            rows = tuple(NodeRow(node, "") for node in members(backend.cluster))
+            table = Table(Content(), overview=Overview(nodes=rows))
+            switches += tuple(draft.list_options(backend.cluster, (), ask_update))
+            return Confirmation((plain("Choose at least one node."), table), switches=switches)
         make = partial(
             plan_rolling_reboot,
             backend,
             nodes,
-            pauses=(Pause.AFTER,) if "pause" in draft.options else (),
+            update=self._reboot.update if "update" in draft.options else "",
+            pauses=[each for each in Pause if each in draft.options],
             protect="protect" in draft.options,
             policy=self._runner.policy,
             mark=draft.mark,
@@ -173,20 +203,50 @@ class RollingRebootAction:
         elif undecided and "restart" in draft.options:
             plan = await make(restarted=undecided)
         proposal = await propose_reboot(context, plan, self._queue.watch)
-        switches = tuple(draft.switches(backend.cluster, plan.turns, undecided))
+        draft.own_node = plan.reboot.own_node or draft.own_node
+        switches = (
+            *draft.list_node_switches(backend.cluster, plan.turns),
+            *draft.list_options(backend.cluster, undecided, ask_update),
+        )
         return draft.editor.dialog(proposal, self._reboot.start, switches)
+
+    def _ask_update(self, options: Choices, command: str, replan: Replan) -> None:
+        def choose(typed: str) -> None:
+            if typed:
+                self._reboot.update = typed
+                options.tick("update")
+                replan(None)
+
+        self._runner.ui.open(UpdateDialog(command, choose))
+
+    def _list_update_options(self, choices: Choices) -> list[Switch]:
+        """List the ways on after a failed update, besides repeating it. Raises `Refused`."""
+        with lock_reboot(self._runner.context) as entry:
+            node, command = find_failed_update(entry), reboot_of(entry).update
+        if node is None:
+            return []
+        change = choices.switch("update", "u", "change the update command")
+        if not change.on:
+            change = replace(change, ask=partial(self._ask_update, choices, command))
+        return [choices.switch("skip", "k", f"skip the update of {node}"), change]
 
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         context = self._runner.context
-        switches = [choices.switch("end", "g", "give up, and leave the nodes as they are")]
+        switches = [choices.switch("end", "g", "give up, and leave all as it is")]
         if "end" in choices and (off := self._reboot.list_left_off(context.backend.cluster)):
             switches.append(choices.switch("start", "r", f"start {some_of(off)} again"))
         try:
             if "end" in choices:
                 proposal = await propose_end(context, start="start" in choices)
             else:
-                proposal = await propose_rest(context, self._queue.watch)
+                switches += self._list_update_options(choices)
+                proposal = await propose_rest(
+                    context,
+                    self._queue.watch,
+                    update=self._reboot.update if "update" in choices else None,
+                    skip_update="skip" in choices,
+                )
         except Refused as error:
             return replace(refused(error.text), switches=tuple(switches))
         return proposal_dialog(proposal, self._reboot.start, switches)

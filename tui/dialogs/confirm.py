@@ -40,8 +40,9 @@ from tui.dialogs.content import (
 )
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.modal import Modal
+from tui.dialogs.node_table import NodeTable
 from tui.dialogs.notice import RENEWED_EVERY_S, error_content
-from tui.dialogs.plan_table import PlanTable, TableState
+from tui.dialogs.plan_table import FateTable, Heading, PlanTable, TableState
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 from widgets.base.text import escape_control
@@ -51,7 +52,6 @@ _TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent 
 _MOST_CHANGES = 3
 _SPARE_CELLS = 6
 _CHECKBOXES_IN_SIGHT = 8
-_CHECKBOXES_BESIDE_OVERFILL = 4
 _EDIT_KEYS = "xtf"
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
@@ -166,11 +166,12 @@ class ConfirmDialog(Modal[Then]):
                     yield from (_Link(partial(self._edit, key), key) for key in _EDIT_KEYS)
                 yield Vertical(id="switches")
                 yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
-                yield Static(id="hint")
-                with Horizontal(id="field"):
-                    yield Static("▸ [", markup=False)
-                    yield Input(id="word", compact=True, select_on_focus=False)
-                    yield Static("]", markup=False)
+                with Vertical(id="question"):
+                    yield Static(id="hint")
+                    with Horizontal(id="field"):
+                        yield Static("▸ [", markup=False)
+                        yield Input(id="word", compact=True, select_on_focus=False)
+                        yield Static("]", markup=False)
                 with Horizontal(id="buttons"):
                     yield Button("", id="option")
                     yield Button("", id="details")
@@ -244,12 +245,14 @@ class ConfirmDialog(Modal[Then]):
     async def _refill(self, place: Widget, lines: Iterable[Line]) -> None:
         async with place.batch():
             await place.remove_children()
-            await place.mount_all(
-                PlanTable(line.rows, self._table_state, is_brief=line.is_brief)
-                if isinstance(line, Table)
-                else line.widget()
-                for line in lines
-            )
+            await place.mount_all(map(self._make_widget, lines))
+
+    def _make_widget(self, line: Line) -> Widget:
+        if not isinstance(line, Table):
+            return line.widget()
+        if line.overview.nodes:
+            return NodeTable(line.overview, self._table_state, self._switches(), self._turn)
+        return FateTable(line.overview.rows, self._table_state)
 
     async def _offer(self, proposal: Confirmation) -> None:
         """Show the buttons and the input line that this proposal needs."""
@@ -277,12 +280,27 @@ class ConfirmDialog(Modal[Then]):
         confirm.refresh()
         if isinstance(self.focused, _Checkbox) and not self.focused.mouse_hover:
             return
-        if typed and not enter:
-            word.focus()
-        elif enter:
-            confirm.focus()
+        if not self._is_on_row():
+            self._focus_answer()
+
+    def _focus_answer(self) -> None:
+        proposal = None if self._read_only else self._proposal
+        if proposal is not None and proposal.enter is not None:
+            self.query_one("#confirm").focus()
+        elif proposal is not None and proposal.typed is not None:
+            self.query_one("#word").focus()
         else:
             self.query_one("#cancel").focus()
+
+    def _is_on_row(self) -> bool:
+        return self._table_state.cursor is not None and bool(self.query(PlanTable))
+
+    def on_descendant_focus(self) -> None:
+        """Remove the table's cursor, so that only one thing looks as if Enter acted on it."""
+        if self.focused is not None and self._table_state.cursor is not None:
+            self._table_state.cursor = None
+            self.query(PlanTable).refresh(layout=True)
+            self._show_edits()
 
     def _key_label(self, key: str) -> str:
         """While a word is typed, a plain letter is part of it."""
@@ -290,19 +308,22 @@ class ConfirmDialog(Modal[Then]):
 
     async def _show_switches(self) -> None:
         place, switches = self.query_one("#switches"), self._switches()
-        shown = [each.on or self._shows_details or not each.is_detail for each in switches]
+        shown = [self._is_offered(each) and each.node is None for each in switches]
         place.display = any(shown)
-        is_tight = self.has_class("-short") and self._proposal and self._proposal.overfills
-        most = _CHECKBOXES_BESIDE_OVERFILL if is_tight else _CHECKBOXES_IN_SIGHT
-        place.styles.max_height = most
-        self._table_state.checkboxes = min(sum(shown), most)
+        place.styles.max_height = _CHECKBOXES_IN_SIGHT
+        self._table_state.checkboxes = min(sum(shown), _CHECKBOXES_IN_SIGHT)
         if len(place.children) != len(switches):
             await place.remove_children()
-            await place.mount_all(_Checkbox(partial(self._turn, n)) for n in range(len(switches)))
+            await place.mount_all(
+                _Checkbox(partial(self._turn_nth, n)) for n in range(len(switches))
+            )
         for box, switch, is_shown in zip(place.query(_Checkbox), switches, shown, strict=True):
             box.display = is_shown
             head = f"[{'x' if switch.on else ' '}] {self._key_label(switch.key):<2} "
             box.update(styled(head, Tone.STRONG) + styled(switch.text))
+
+    def _is_offered(self, switch: Switch) -> bool:
+        return switch.on or self._shows_details or not switch.is_detail
 
     def _answer(self) -> Answer | None:
         """The answer that Enter would confirm now."""
@@ -348,9 +369,11 @@ class ConfirmDialog(Modal[Then]):
         actions, has_table = self._row_actions(), bool(self.query(PlanTable))
         self.query_one("#edits").display = has_table or bool(actions)
         self.set_class(has_table, "-table")
+        self.set_class(bool(self.query(NodeTable)), "-turns")
         arrows = self.query_one("#arrows", Static)
         arrows.display = has_table
-        keys = _describe_key("↑↓", "Select  ") + _describe_key("←→", "Fold")
+        first = ("Tab", "Done   ") if self._is_on_row() else ("↑↓", "Select  ")
+        keys = _describe_key(*first) + _describe_key("←→", "Fold")
         arrows.update(styled("Planning again …  ", Tone.WARN) if self._is_outdated else keys)
         for link in self.query(_Link):
             action = actions.get(link.name or "")
@@ -386,9 +409,9 @@ class ConfirmDialog(Modal[Then]):
     def take_key(self, key: Key) -> bool:
         """Take the keys that the input line must not get, and an Enter that was pressed before the
         proposal was on the screen."""
-        for number, switch in enumerate(self._switches()):
+        for switch in filter(self._is_offered, self._switches()):
             if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
-                self._turn(number)
+                self._turn(switch)
                 return True
         if self._take_table_key(key.key):
             return True
@@ -414,7 +437,21 @@ class ConfirmDialog(Modal[Then]):
         if table is not None and key in ("left", "right"):
             table.fold(is_open=key == "right")
             return True
-        return False
+        return table is not None and self._is_on_row() and self._take_row_key(table, key)
+
+    def _take_row_key(self, table: PlanTable, key: str) -> bool:
+        cursor = self._table_state.cursor
+        if key == "tab":
+            self._focus_answer()
+        elif key == "space" and isinstance(table, NodeTable):
+            table.tick()
+        elif key != "enter":
+            return False
+        elif isinstance(cursor, Heading):
+            table.toggle(cursor)
+        elif "t" in self._row_actions():
+            self._edit("t")
+        return True
 
     def on_key(self, event: Key) -> None:
         """If a word has to be typed, letters go to the input line, wherever the focus is."""
@@ -463,8 +500,14 @@ class ConfirmDialog(Modal[Then]):
         elif (table := self.query_one_optional(PlanTable)) is None or not table.step(lines):
             super().action_scroll(lines)
 
-    def _turn(self, number: int) -> None:
-        self._switches()[number].turn()
+    def _turn_nth(self, number: int) -> None:
+        self._turn(self._switches()[number])
+
+    def _turn(self, switch: Switch) -> None:
+        if switch.ask is not None:
+            switch.ask(self._make_another)
+            return
+        switch.turn()
         self._make_another()
 
     def _make_another(self, wait: Wait | None = None) -> None:

@@ -13,7 +13,7 @@ from textual.widgets import Static
 
 from backends.model.cluster import CibVersion
 from backends.model.effects import is_patch
-from backends.model.overview import Row
+from backends.model.overview import Overview
 from backends.model.plan import Command, VerdictKind
 from widgets.base.content import heading as heading_lines
 from widgets.base.content import styled
@@ -97,9 +97,7 @@ class Figure(Line):
 class Table(Line):
     """The VMs of a plan. The dialog shows the rows, and compares the text."""
 
-    rows: tuple[Row, ...] = field(default=(), compare=False)
-    is_brief: bool = False
-    """Whether routine rows stay folded, because the lines below matter more."""
+    overview: Overview = field(default_factory=Overview, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +135,10 @@ class Switch:
     """Turns it on or off for the next proposal."""
     is_detail: bool = False
     """Whether it is shown only with the details, or when it is on."""
+    node: str | None = None
+    """The node in whose row of the plan it stands."""
+    ask: Callable[[Replan], None] | None = field(default=None, compare=False)
+    """Asks for a value and then plans again, in place of `turn`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,8 +166,6 @@ class Confirmation:
     )
     """Returns the edits that are offered while these VMs are selected."""
     bad: bool = False
-    overfills: bool = False
-    """Whether it overfills a node. On a short screen, checkboxes then give way to that."""
     version: CibVersion | None = field(default=None, compare=False)
     """The cluster's CIB version when it was made; `None` if it does not depend on that."""
     replacement: Callable[[], Confirmation | None] | None = field(default=None, compare=False)
@@ -236,6 +236,9 @@ class Choices:
 
     def tick(self, name: str) -> None:
         self._ticked.add(name)
+
+    def untick(self, name: str) -> None:
+        self._ticked.discard(name)
 
     def _turn(self, name: str) -> None:
         self._ticked ^= {name}

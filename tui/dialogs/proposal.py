@@ -11,7 +11,7 @@ from backends.analysis.moves.balance import FULL
 from backends.analysis.overview import (
     describe_row,
     describe_shortages,
-    name_memory,
+    group_rows,
     tabulate_memory,
 )
 from backends.model.overview import Memory, Overview
@@ -48,6 +48,7 @@ from tui.dialogs.content import (
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
+_NODES_IN_SIGHT = 8
 _MARKS = {
     Level.PLAIN: (Tone.TEXT, "•"),
     Level.GOOD: (Tone.OK, "✔"),
@@ -69,7 +70,6 @@ def proposal_dialog(
         reasons = refused(
             proposal.refusal,
             *_table(overview),
-            *_nodes(overview),
             *_points(proposal.effects, Level.CAUTION),
         )
         return replace(dialog, lines=reasons.lines, bad=True)
@@ -78,7 +78,6 @@ def proposal_dialog(
         fails = any(verdict.expected_failures for verdict in proposal.verdicts)
         return replace(dialog, enter=answer, bad=fails)
     words, purpose = _choose_words(proposal)
-    dialog = replace(dialog, overfills=bool(proposal.overfilled))
     if fallback is not None and fallback.commands and not _takes_word(fallback):
         dialog = replace(dialog, enter=_answer(fallback, start))
     return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)
@@ -138,31 +137,31 @@ def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
         yield Figure(styled(short, Tone.BAD), styled("✖", Tone.BAD))
     if losing := [*dict.fromkeys(each.guest for each in proposal.losses)]:
         yield point(f"STATE LOSS for {some_of(losing)}", *_MARKS[Level.HARM])
+    if len(overview.nodes) > _NODES_IN_SIGHT:
+        for group in group_rows([row for row in overview.rows if row.fate.stops_guest]):
+            yield point(f"{group.heading}: {some_of(group.vms)}", *_MARKS[Level.HARM])
     yield from _table(overview)
     yield from _losses(proposal)
     yield from _points(effects, Level.HARM)
     yield from _unchecked(proposal)
-    yield from _nodes(overview)
+    yield from _memory(overview)
     yield from _points(effects, Level.CAUTION, Level.GOOD, Level.PLAIN)
 
 
 def _table(overview: Overview) -> Iterator[Line]:
-    if overview.rows:
-        text = "\n".join(sorted(map(describe_row, overview.rows)))
-        yield Table(Content(text), rows=overview.rows, is_brief=bool(overview.nodes))
+    if overview.rows or overview.nodes:
+        turns = (f"{each.node} {each.text or 'has its turn'}" for each in overview.nodes)
+        text = "\n".join((*sorted(map(describe_row, overview.rows)), *turns))
+        yield Table(Content(text), overview=overview)
 
 
-def _nodes(overview: Overview) -> Iterator[Line]:
+def _memory(overview: Overview) -> Iterator[Line]:
     lines = (
         Content("").join(styled(text, _tone_of(each)) for text, each in cells).rstrip()
         for cells in tabulate_memory(overview.memory)
     )
-    if overview.memory:
-        yield Figure(Content("\n").join(lines), styled(name_memory(overview.memory), Tone.MUTED))
-    width = max((len(each.node) for each in overview.nodes), default=0)
-    for each in overview.nodes:
-        level = Level.CAUTION if each.is_warning else Level.PLAIN
-        yield point(f"{each.node:<{width}}  {each.text}", *_MARKS[level])
+    if overview.memory and not overview.nodes:  # The rows of nodes have their own.
+        yield Figure(Content("\n").join(lines), styled("Memory", Tone.MUTED))
 
 
 def _tone_of(memory: Memory) -> Tone:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,6 +30,8 @@ from backends.operations.reboot.progress import (
 from backends.operations.reboot.proposal import RebootProposal
 from backends.operations.reboot.rules import in_order
 from tui.session.runner import ActionRunner, RunningAction
+
+_OUTPUT_LINES = 3
 
 
 class RebootState(Struct, frozen=True):
@@ -67,6 +70,8 @@ class RebootService:
         self._runner = runner
         self.update = ""
         """The update command: that of the configuration, until the operator types another."""
+        self.output = deque[str](maxlen=_OUTPUT_LINES)
+        """The last lines of an update after which nothing was sent: it has failed, or paused."""
         self._action: RunningAction | None = None
         self._running: asyncio.Task[None] | None = None
         self._stops = False
@@ -88,6 +93,7 @@ class RebootService:
         """`None` if no node is marked, or if somebody else has marked them."""
         mark = next((node.rolling_reboot for node in cluster.nodes if node.rolling_reboot), "")
         if mark != self._entry[0]:
+            self.output.clear()
             self._entry, self._notes = (mark, self._find_entry(cluster, mark)), (0, ())
         if self._entry[1] is None or cluster.history_position is not None:
             return None
@@ -118,6 +124,10 @@ class RebootService:
 
         async def carry_out(completed: RebootProposal, run: Run) -> None:
             def report_keys(progress: Progress) -> None:
+                if progress.is_output:
+                    self.output.append(progress.text)
+                elif progress.is_command:
+                    self.output.clear()
                 # Earlier lines keep the command: it is for the time after vmferry has ended.
                 if progress.stage is Stage.DONE:
                     progress = replace(progress, text=_with_keys(progress.text))

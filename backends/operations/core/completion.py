@@ -272,7 +272,11 @@ def _describe_total(proposal: AnyProposal) -> Iterator[str]:
         size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
         rest = ", there and back" if proposal.in_turns else ""
         is_timed = all(each.is_busy or each.expected_s is not None for each in forecasts)
-        why = "" if is_timed else "; no earlier migration shows how long that takes"
+        why = (
+            ""
+            if is_timed or proposal.in_turns
+            else "; no earlier migration shows how long that takes"
+        )
         yield f"the migrations have up to {size} to copy{rest}{why}"
 
 

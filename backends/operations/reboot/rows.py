@@ -7,9 +7,8 @@ from collections.abc import Collection, Iterator, Mapping
 from backends.model.cluster import Cluster
 from backends.model.overview import Fate, NodeRow, Row
 from backends.model.replace import replace
-from backends.model.text import some_of
 from backends.operations.evacuation.rules import EvacuationPlan, Outcome
-from backends.operations.reboot.rules import WAY, RollingRebootPlan, Turn
+from backends.operations.reboot.rules import WAY, RollingRebootPlan
 
 _TWICE = "and again when it returns"
 
@@ -18,17 +17,9 @@ def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
     for node, why in plan.left_out.items():
         yield NodeRow(node, f"is left out ({why})", is_warning=True)
     for turn in plan.turns:
-        yield NodeRow(turn.node, _describe_turn(turn))
+        yield NodeRow(turn.node, "")
     for node in plan.later:
         yield NodeRow(node, "is planned when its turn comes")
-
-
-def _describe_turn(turn: Turn) -> str:
-    live = len(turn.evacuation.having(WAY, Outcome.LIVE))
-    parts = [f"{live} {'VMs move' if live > 1 else 'VM moves'} live, and back"] if live else []
-    if stopped := (*turn.shut_down, *turn.evacuation.interrupted(WAY)):
-        parts.append(f"downtime for {some_of(stopped)}")
-    return "; ".join(parts) or "no VM has to leave"
 
 
 def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:

@@ -288,7 +288,7 @@ class _Round:
 
     async def _take_turn(self, node: str) -> Pause | None:
         """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
-        self._say_step(f"working on {node}", TurnStep(node))
+        self._say_step(f"checking {node}", TurnStep(node))
         if not notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
                 await self._empty(node)

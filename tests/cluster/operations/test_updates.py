@@ -16,6 +16,8 @@ def test_a_node_is_rebooted_only_after_an_update_that_survives_vmferry(vmferry, 
     failing = "echo no space on $(uname -n) >&2; exit 100"
     good = (
         "echo run >>/var/log/update-runs; until [ -e /run/go-on ]; do sleep 1; done; "
+        "sleep 20; kill -HUP $(cat /run/sshd.pid); "
+        "kill $(cat /run/pacemakerd.pid /run/libvirtd.pid); "
         "sleep 5; echo $(wc -l </var/log/update-runs) run as $(id -un)"
     )
     with hurried(lab):

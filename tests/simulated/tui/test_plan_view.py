@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.errors import WorkflowFailed
-from backends.model.overview import Fate, Memory, Overview, Row
+from backends.model.overview import Fate, Memory, NodeRow, Overview, Row
 from backends.model.replace import replace
 from backends.operations.core.proposal import Remark
 from backends.operations.move.proposal import propose_move
@@ -121,24 +121,44 @@ async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, 
         node = vm_of(operator, "legacy-erp").node
         operator.main.action_start("rolling_reboot")
         await until_planned(operator, "f Fix legacy-erp")
+        await click(operator, f"▸ {node}")
         await click(operator, f"legacy-erp  on {node}")
         await operator.press("ctrl+x")
-        await until_planned(operator, "1 VM is left out")
-        await click(operator, f"[ ] 1  {node}")
+        await until_planned(operator, "you left out legacy-erp")
+        row = next(line for line in operator.lines() if f"▾ {node}" in line)
+        await click(operator, row[row.index("[ ]") :])
         await until_planned(operator, "f Fix legacy-erp")
         await operator.press("ctrl+f")
         await operator.until_sees("allow-migrate=true")
         await confirm(operator)
-        await until_planned(operator, f"[x] 1  {node}")
+        await until_planned(operator, f"{node} → ")
         assert not operator.sees("Fix legacy-erp")
-        await operator.press("left")  # the cursor has followed the VM to those that move live
-        await operator.until_sees("Peak memory")
+        await operator.press("left")
+        await operator.until_sees("Memory")
+        await operator.press("space")
+        await until_planned(operator, "is not rebooted")
+
+
+async def test_enter_on_a_row_and_the_key_of_a_hidden_option_change_nothing(backend, journal):
+    async with at_the_app(backend, journal, SMALL) as operator:
+        operator.board.select(None, "charlie")
+        await operator.press("e")
+        await until_planned(operator, "Leave out")
+        await operator.press("b", "down", "right", "down")
+        for _ in range(2):  # The row keeps Enter in the new plan.
+            await operator.press("enter")
+            await operator.until_sees("As first proposed")
+            await operator.press("enter")
+            await until_planned(operator, "Tab Done")
+        assert not writes(operator) and not operator.sees("[x] b")
+        await operator.press("d")
+        await operator.until_sees("[ ] b")
 
 
 async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(backend, journal):
     nodes = [f"hypervisor-{n:02}" for n in range(16)]
     fates = (Fate.LIVE, Fate.STOPS, Fate.RESTARTS)
-    rows = tuple(Row(f"vm-{n:03}", fates[n % 3], "alpha", "bravo") for n in range(300))
+    rows = tuple(Row(f"vm-{n:03}", fates[n % 3], nodes[-1], nodes[0]) for n in range(300))
     memory = tuple(Memory(e, 100, 9, n, while_empty=nodes[n - 1]) for n, e in enumerate(nodes))
     headline = Remark(f"Reboots 10 of 16 nodes, without {', '.join(nodes[:6])}; 400 migrations")
     async with at_the_app(backend, journal, SMALL) as operator:
@@ -147,11 +167,13 @@ async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(
         async def make(_variant):
             proposal = replace(
                 await propose_move(runner.context, ["web1", "legacy-erp"], "bravo"),
-                overview=Overview(rows, memory=memory),
+                overview=Overview(rows, tuple(NodeRow(e, "") for e in nodes), memory),
                 effects=(headline,),
                 overfilled=tuple(nodes[10:]),
             )
-            return proposal_dialog(proposal, print, [Switch("", e, False, print) for e in nodes])
+            return proposal_dialog(
+                proposal, print, [Switch("", "", False, print, node=e) for e in nodes]
+            )
 
         runner.propose("Plan", make)
         for text in ("OVERFILLS hypervisor-10 by", "is empty", "100 VMs stop", "100 VMs restart"):

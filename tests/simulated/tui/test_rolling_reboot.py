@@ -45,13 +45,13 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
-    assert keys == [*"rw123e"], "no node needs a reboot"
+    assert keys == [*"123rwpeu"], "no node needs a reboot"
     charlie.tells["installed and running"] = (
         "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
     )
     action.begin(Selection())
     proposal = await table.proposal()
-    assert "kernel 6.1.0-18 is installed" in proposal.switches[4].text
+    assert "kernel 6.1.0-18 is installed" in proposal.switches[1].text
     assert "protected by on-fail=block" in text(proposal)
     for key, said in {
         "n": "--node charlie",
@@ -63,7 +63,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
         proposal = await table.proposal()
         assert said in text(proposal)
         assert "--node alpha --update on" not in text(proposal)
-    assert [each.key for each in proposal.switches if each.on] == [*"3ne"]
+    assert [each.key for each in proposal.switches if each.on] == [*"2en"]
     await table.confirm()
     assert "paused: charlie is back" in table.ui.said[-1]
     action.begin(Selection())
@@ -85,10 +85,10 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     first = await table.proposal()
     assert text(first).startswith("Reboots 2 of 3 nodes") and first.typed is None
     switches = {each.key: each for each in first.switches}
-    switches["1"].turn()
+    switches["3"].turn()
     assert "Reboots 1 of 3 nodes" in text(await table.proposal())
-    switches["1"].turn()
-    switches["2"].turn()  # the empty box of bravo, which mail keeps out
+    switches["3"].turn()
+    switches["1"].turn()  # the empty box of bravo, which mail keeps out
     switches["r"].turn()
     restarting = await table.proposal()
     switches["r"].turn()
@@ -116,7 +116,7 @@ def small_cluster() -> SimulatedBackend:
 
 async def begin_with_shutdown(operator: Operator) -> None:
     operator.main.action_start("rolling_reboot")
-    await operator.until_sees("or shut down while")
+    await operator.until_sees("or shut down during")
     await operator.press("ctrl+w")
     await operator.until_sees("off until bravo is back")
     await operator.type("REBOOT")
@@ -186,11 +186,37 @@ async def test_continuing_asks_again_for_the_downtime_of_a_later_turn(journal, c
     assert proposal_dialog(rest, print).enter is None
 
 
-async def test_with_eight_nodes_the_choices_and_the_downtime_are_in_sight(journal):
-    backend = SimulatedBackend(8, 8, 1, 0, "calm")
+async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
+    backend = SimulatedBackend(8, 24, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        operator.controller.reboot.update = "dnf -y upgrade"
         operator.main.action_start("rolling_reboot")
-        await operator.until_sees("or shut down while")
-        await operator.until_sees("7 of 8 nodes, without")
+        await operator.until_sees("6 of 8 nodes, without")
         await operator.press("ctrl+w")
-        await operator.until_sees("off until")
+        for part in ("off until", "`dnf -y upgrade` → `reboot`", "mail has 175 s", "Type REBOOT"):
+            await operator.until_sees(part)
+        assert all(operator.sees(f"▸ {node}") for node in backend.world.state.hosts)
+        assert not operator.app.screen.query_one("VerticalScroll").max_scroll_y
+
+
+async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
+    backend = small_cluster()
+    charlie = backend.world.state.hosts["charlie"]
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        operator.controller.actions["rolling_reboot"].begin(Selection(), ["charlie"])
+        await operator.until_sees("run an update command")
+        await operator.press("p", "u")
+        await operator.until_sees("Update command")
+        await operator.press(*"false", "enter")
+        await operator.until_sees("`false` → pause → `reboot`")
+        await confirm(operator)
+        await operator.until_sees("Z Continue", step_s=3)
+        operator.app.clear_notifications()
+        await operator.until_sees("No space left on device")
+        await operator.press("escape", "Z")
+        await operator.until_sees("has failed, and runs again")
+        await operator.press("k")
+        await operator.until_sees("is SKIPPED")
+        await confirm(operator)
+        await operator.until_sees("paused: charlie is empty")
+        assert (len(charlie.updates), charlie.boots) == (1, 1)

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import shutil
+import sys
 from collections.abc import Iterable, Iterator
 
+from backends.analysis.node_table import tabulate_nodes
 from backends.analysis.overview import (
     Group,
     align_rows,
     describe_shortages,
     group_rows,
-    name_memory,
     tabulate_memory,
 )
 from backends.model.effects import is_patch
@@ -63,6 +65,9 @@ def show_proposal(
 def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
     if short := describe_shortages(overview.memory):
         yield f"✖ {short}", Tone.BAD
+    if overview.nodes:
+        yield from _list_nodes(overview, verbose=verbose)
+        return
     for group in group_rows(overview.rows):
         heading, tone = f"{group.glyph} {group.heading}", _GLYPH_TONES[group.glyph]
         if verbose or not _is_folded(group):
@@ -71,12 +76,21 @@ def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
             yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
         else:
             yield f"{heading}  {group.list_names(_WIDTH - len(heading))}", tone
-    label = name_memory(overview.memory)
+    label = "Memory"
     for number, cells in enumerate(tabulate_memory(overview.memory)):
         yield f"{'' if number else label:<{len(label)}}  {''.join(text for text, _ in cells)}", None
-    width = max((len(each.node) for each in overview.nodes), default=0)
-    for each in overview.nodes:
-        yield f"{each.node:<{width}}  {each.text}", Tone.WARNING if each.is_warning else None
+
+
+def _list_nodes(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
+    header, lines = tabulate_nodes(overview)
+    width = shutil.get_terminal_size().columns - 2 if sys.stdout.isatty() else sys.maxsize
+    columns = align_rows(overview.rows)
+    yield header, Tone.QUIET
+    for line in lines:
+        for cells, note in line.wrap(width):
+            yield cells + note.text, _GLYPH_TONES.get(note.glyph)
+        if verbose:
+            yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in line.rows)
 
 
 def _is_folded(group: Group) -> bool:

@@ -1,0 +1,48 @@
+"""The dialog in which the update command of a rolling reboot is typed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ClassVar
+
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Vertical, VerticalScroll
+from textual.widgets import Input, Static
+
+from tui.dialogs.modal import Modal
+
+_EXPLANATION = (
+    "It runs in sh on each empty node, as root and without input, so it must not ask questions. "
+    "If it fails, that node stays empty and is not rebooted. To keep it for the next time, "
+    "set `update` in the configuration file."
+)
+
+
+class UpdateDialog(Modal[None]):
+    """`choose` is given the command, which may be empty."""
+
+    AUTO_FOCUS = "Input"
+    HINT = "Enter shows the plan  ·  Esc goes back"
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape", "dismiss", "Cancel", id="proposal.cancel", tooltip="Change nothing")
+    ]
+
+    def __init__(self, command: str, choose: Callable[[str], None]) -> None:
+        super().__init__()
+        self._command = command
+        self._choose = choose
+
+    def compose(self) -> ComposeResult:
+        with Vertical(id="dialog") as dialog:
+            dialog.border_title = "Update command"
+            with VerticalScroll(can_focus=False):
+                yield Static(_EXPLANATION, markup=False)
+            with Vertical(id="foot"):
+                yield Input(self._command, placeholder="such as: dnf -y upgrade")
+
+    def on_input_submitted(self, event: Input.Submitted) -> None:
+        event.stop()
+        if self.is_active:
+            self.dismiss()
+            self._choose(event.value.strip())
