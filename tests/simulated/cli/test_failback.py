@@ -1,6 +1,8 @@
 """Any operator brings a node's VMs home, or learns that they are not known."""
 
+import asyncio
 import shlex
+import signal
 from itertools import count
 
 import pytest
@@ -10,6 +12,7 @@ from backends.clusters.simulated.history import SimulatedHistory
 from backends.history import displaced
 from backends.model import commands
 from backends.model.errors import Unreachable
+from backends.operations.evacuation import run as evacuation
 from support.cli.scene import on
 
 NODE = "alpha"
@@ -183,3 +186,18 @@ def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
     monkeypatch.setattr(SimulatedHistory, "list_files", list_without_charlie)
     assert "not known whether other VMs" in site.type(f"failback {NODE}").splitlines()[-1]
     assert site.places == site.before
+
+
+def test_an_evacuation_that_was_abandoned_after_its_standby_is_finished(site, monkeypatch):
+    async def interrupt(*_):
+        signal.raise_signal(signal.SIGINT)
+        await asyncio.Event().wait()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(evacuation, "clear", interrupt)
+        site.type(f"evacuate {NODE}", code=130)
+    site.world.advance(60)
+    assert site.world.state.constraints
+    assert "reverts what" in site.type(f"evacuate {NODE}")
+    assert not site.world.state.constraints and not site.backend.cluster.records
+    assert "nothing to do" in site.type(f"evacuate {NODE}")
