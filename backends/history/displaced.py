@@ -20,17 +20,24 @@ from backends.pacemaker.xml import parse
 
 DEPTHS = (200, 1000)
 """How many of the newest inputs are read: at first, and if those do not reach back far enough."""
+_GLANCE = (50,)
+_MOST_BYTES = 200 << 20
+"""A large cluster's inputs are read beyond the first depth only as far as they fit into this."""
 
 _NO_INPUTS = "configuration/crm_config//nvpair[@name='pe-input-series-max'][@value='0']"
 
 
-async def read_displaced(record: ClusterHistory, node: str) -> tuple[Trace, str | None]:
+async def read_displaced(
+    record: ClusterHistory, node: str, *, only_recent: bool = False
+) -> tuple[Trace, str | None]:
     """Return what the records show of the node's VMs, and why that may be incomplete. Raises what
-    `ClusterHistory.ready` raises."""
+    `ClusterHistory.ready` and `present` raise."""
     await record.ready()
-    for depth in DEPTHS:
-        files = record.files[-depth:]
-        inputs = of_the_cluster([*await record.read(files), await record.present()])
+    present = await record.present()
+    most_files = max(DEPTHS[0], _MOST_BYTES // len(present.text))
+    for depth in _GLANCE if only_recent else DEPTHS:
+        files = record.files[-min(depth, most_files) :]
+        inputs = of_the_cluster([*await record.read(files), present])
         decisions, unanswered = await _replay_before_losses(record, inputs, node)
         trace = await run_in_thread(trace_vms, inputs, node, decisions)
         is_all = len(files) == len(record.files)
@@ -81,7 +88,7 @@ def _find_gap(
         return "Pacemaker has no records"
     is_whole = is_all and begins_with_first_input(record) and not _begins_without(inputs[0], node)
     if not (is_whole or _shows_beginning(inputs, node, trace)):
-        which = "Pacemaker's records" if is_all else f"Pacemaker's last {DEPTHS[-1]} records"
+        which = "Pacemaker's records" if is_all else "the records that vmferry reads"
         return f"{which} only go back to {moment_text(inputs[0].at, time.time())}"
     first = max(0, (trace.last_absence or 0) - 1)
     since = inputs[first].at if trace.last_absence else 0.0

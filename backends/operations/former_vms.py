@@ -42,9 +42,11 @@ class FormerVMs(Struct, frozen=True):
             raise Refused(self.describe_doubt(), fix=fix)
 
 
-async def find_former_vms(context: Context, node: str, seen: Iterable[str] = ()) -> FormerVMs:
+async def find_former_vms(
+    context: Context, node: str, seen: Iterable[str] = (), *, only_recent: bool = False
+) -> FormerVMs:
     """Ask Pacemaker's records, which all operators share. The journal fills their gaps, as do the
-    VMs that the caller has `seen` there."""
+    VMs that the caller has `seen` there. `only_recent`: read just the last few records."""
     # Imported here, so that the board appears before the history is loaded.
     from backends.history.displaced import read_displaced
 
@@ -53,7 +55,7 @@ async def find_former_vms(context: Context, node: str, seen: Iterable[str] = ())
     doubt: str | None = "Pacemaker's records are out of reach"
     if isinstance(backend, HasHistory):
         try:
-            trace, doubt = await read_displaced(backend.record, node)
+            trace, doubt = await read_displaced(backend.record, node, only_recent=only_recent)
         except VmferryError as error:
             doubt = f"Pacemaker's records cannot be read ({cite(error.what)})"
         else:

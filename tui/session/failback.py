@@ -52,17 +52,18 @@ class FailbackService:
     def withdraw(self, node: str) -> None:
         self._offers.pop(node, None)
 
-    async def find_former(self, node: str) -> FormerVMs:
+    async def find_former(self, node: str, *, only_recent: bool = False) -> FormerVMs:
         """Return the node's former VMs once Pacemaker has started them elsewhere."""
         context = self._runner.context
-        former = await find_former_vms(context, node, self._seen.get(node, ()))
+        seen = self._seen.get(node, ())
+        former = await find_former_vms(context, node, seen, only_recent=only_recent)
         return await wait_for_failover(context, former)
 
     async def _offer(self, node: str) -> None:
         # A notice is only for what has just happened. Otherwise the footer is enough.
         ui, is_news = self._runner.ui, node in self._seen_absent
         try:
-            former = await self.find_former(node)
+            former = await self.find_former(node, only_recent=not is_news)
             vms = tuple(await find_returns(self._runner.context, node, former.away))
         except VmferryError as error:
             if is_news:

@@ -168,7 +168,7 @@ def test_without_the_records_of_that_time_the_vms_are_not_known(site, kept):
 def test_older_records_are_read_if_the_newest_do_not_tell(site, monkeypatch):
     evacuate(site)
     monkeypatch.setattr(displaced, "DEPTHS", (1, 2))
-    assert "last 2 records only go back to" in site.type(f"failback {NODE}", code=4)
+    assert "that vmferry reads only go back to" in site.type(f"failback {NODE}", code=4)
     monkeypatch.setattr(displaced, "DEPTHS", (1, 100))
     site.type(f"failback {NODE}")
     assert site.places == site.before
