@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
+from backends.aio.race import cancel
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused
 from backends.model.overview import Fate, Row
@@ -11,6 +13,7 @@ from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.operations.change.bans import is_in_force
 from backends.operations.core.completion import with_report
+from backends.operations.core.measurements import sample_guests
 from backends.operations.core.proposal import (
     Context,
 )
@@ -32,9 +35,16 @@ async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
     if not former.away:
         former.require_complete()
         raise NothingReturns(former.describe_none_away())
-    context = await with_report(context, awaits_jobs=True)
-    cluster, node = context.backend.cluster, former.node
-    returns = await plan_returns(context, _list_homes(cluster, node, former.away))
+    away = filter(None, map(context.backend.cluster.vm, former.away))
+    able = [vm for vm in away if vm.node and vm.live_migration.possible]
+    sampling = asyncio.create_task(sample_guests(context.backend, able))  # for the forecast
+    try:
+        context = await with_report(context, awaits_jobs=True)
+        cluster, node = context.backend.cluster, former.node
+        returns = await plan_returns(context, _list_homes(cluster, node, former.away))
+        await sampling
+    finally:
+        await cancel(sampling)
     verdicts, staying = returns.verdicts, dict(returns.staying)
     for vm, ban in _find_bans(cluster, node, former.away).items():
         staying[vm] = f"{ban} bans it from {node}"

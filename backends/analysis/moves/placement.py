@@ -14,7 +14,7 @@ from itertools import accumulate, product
 from msgspec import Struct
 
 from backends.analysis.moves.capacity import NO_PAGES, Capacity, Pool, pool
-from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes
+from backends.analysis.moves.footprint import grow_to_maximum, needed_bytes, occupied_bytes
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.huge_pages import PageBudget
 from backends.model.replace import replace
@@ -86,6 +86,12 @@ def _place(
             capacity.take(demand.vms, roomiest)
         misfits |= {vm.id: roomiest for vm in demand.vms}
     return Placement({vm.id: to for n, to in chosen.items() for vm in demands[n].vms}, misfits)
+
+
+def sort_largest_first(cluster: Cluster, targets: Mapping[str, str]) -> dict[str, str]:
+    """Order moves by the memory that they copy."""
+    sizes = {vm.id: occupied_bytes(vm) for vm in cluster.vms}
+    return dict(sorted(targets.items(), key=lambda move: -(sizes.get(move[0]) or 0)))
 
 
 def group_vms(ties: Iterable[Collection[str]]) -> list[list[str]]:

@@ -127,8 +127,8 @@ def _may_end_elsewhere(
         return False
     if list_displaced(cluster, node, (*moves, *standby)):
         return True
-    if any(each.target == node and cluster.vm(each.resource) for each in moves):
-        return True  # A stopped VM starts in the room that the moves make.
+    if any(each.target == node for each in moves):
+        return True  # Another resource, or a stopped VM, takes the room that the moves make.
     # Only its stickiness keeps a VM on a node that the scheduler would not have chosen.
     return not targets.items() <= list_arrivals(standby).items()
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.footprint import occupied_bytes
+from backends.analysis.moves.placement import sort_largest_first
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model import commands
@@ -18,7 +18,6 @@ from backends.model.cluster import Cluster
 from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.text import all_of
 from backends.operations.core.simulation import predict_side_effects
-from backends.operations.core.steps import require_vm
 
 _OPEN_ROUNDS = 8
 """After this many placements, only moves that have passed before are considered."""
@@ -150,11 +149,6 @@ class MovePlanner:
             return await judge(vms[:half]) | await judge(vms[half:])
 
         return await judge([*targets])
-
-
-def sort_largest_first(cluster: Cluster, targets: Targets) -> dict[str, str]:
-    sizes = {vm: occupied_bytes(require_vm(cluster, vm)) or 0 for vm in targets}
-    return {vm: targets[vm] for vm in sorted(targets, key=sizes.__getitem__, reverse=True)}
 
 
 def list_arrivals(actions: Sequence[Action]) -> dict[str, str]:

@@ -12,6 +12,7 @@ from msgspec import Struct
 from backends.analysis.blame import has_found_no_guest
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.memory import order_that_fits
+from backends.analysis.moves.placement import sort_largest_first
 from backends.analysis.op_history import failed_migration
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import without_quorum
@@ -300,7 +301,8 @@ def way_home(
     # A VM that has made room can return only after the one that took its place.
     alone = {*restarted, *(vm for vm, home in away.items() if home != node)}
     for wave in order_that_fits(cluster, away) or [away]:
-        yield from move_commands(cluster, wave, alone=alone)
+        plain = {vm: home for vm, home in wave.items() if vm not in alone}
+        yield from move_commands(cluster, sort_largest_first(cluster, plain) | wave, alone=alone)
     yield build_commands.unmark_for_reboot(node)
 
 

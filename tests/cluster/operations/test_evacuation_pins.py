@@ -9,8 +9,13 @@ from support.engine.copies import Log, without_trace
 from support.engine.operator import DONE
 
 pytestmark = [pytest.mark.lab, pytest.mark.variant]
-FREE_TO_DRIFT = ["stickiness 0", "preference app1 charlie -50"]
-"""The second cancels the preference that app1 has in the lab."""
+FREE_TO_DRIFT = [
+    "stickiness 0",
+    "preference app1 charlie -50",  # This cancels the preference that app1 has in the lab.
+    "preference web1 charlie 10",
+    "preference web2 charlie 10",
+]
+"""Both VMs of alpha go to charlie, from where Pacemaker would send app1 to alpha."""
 
 
 @pytest.fixture
