@@ -40,11 +40,31 @@ ask() {
   status=$?
   printf '\n#vmferry %s %s\n' "$name" "$status"
 }
-all() {
-  ask shells shells
-  ask version cibadmin --query --no-children
+ask_status() {
   ask crm_mon crm_mon -1 --inactive --exclude=operations --output-as=xml
   [ "$status" != 64 ] || ask crm_mon crm_mon -1 --inactive --as-xml
+}
+pass_if_unchanged() {
+  IFS= read -r head
+  case $head in *' num_updates="'*)
+    updates=${head#* num_updates=\"}
+    case $version in *" num_updates=\"${updates%%\"*}\""*) ;; *) return 1 ;; esac
+  esac
+  printf '%s\n' "$head"
+  cat
+}
+retries=${2:-0}
+all() {
+  ask shells shells
+  while [ "$retries" -gt 0 ]; do
+    version=$(ask version cibadmin --query --no-children)
+    printf '%s\n' "$version"
+    ask_status
+    ask cibadmin cibadmin --query | pass_if_unchanged && return
+    retries=$((retries - 1))
+  done
+  ask version cibadmin --query --no-children
+  ask_status
   ask cibadmin cibadmin --query
 }
 if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi
@@ -53,7 +73,10 @@ if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi
 """For a POSIX shell. Operations are read from the CIB; they would be half of crm_mon's answer.
 crm_mon before 2.0.4 lacks one of these options (64 is its usage error), and leaves out stopped
 resources without `--inactive`. It is one command, so that the answer needs one round trip. Most
-systems have xz, but POSIX does not promise it."""
+systems have xz, but POSIX does not promise it.
+
+With a second argument, the node begins again up to that often if it sees that the CIB has changed.
+That saves a command and the transfer of a useless CIB; the proof is still left to the parser."""
 
 COMMAND = ("sh", "-c", SCRIPT, "vmferry-read")
 PACKED = (*COMMAND, "packed")
@@ -61,6 +84,8 @@ SAVED = ("sh", "-c", f"export CIB_file=/var/lib/pacemaker/cib/cib.xml{SCRIPT}", 
 PACKED_FROM_BYTES = 65536
 """Size of the CIB from which the answer is compressed with xz. sshd's own compression makes a
 smaller one as small. Before the first answer the size is unknown, and may be large."""
+NODE_RETRIES_UP_TO_BYTES = 500_000
+"""With a larger CIB each attempt is a command, since several might exceed the time limit of one."""
 
 _END_OF_ANSWER = re.compile(rb"\n#vmferry (\w+) (\d+)\n")
 _START_OF_STDERR = re.compile(rb"^#vmferry (\w+)\n", re.MULTILINE)
@@ -87,19 +112,21 @@ async def fetch_state(
     """
     large = before is None or len(before.cib_text) >= PACKED_FROM_BYTES
     packed = host.is_remote and large
+    is_quick = before is not None and len(before.cib_text) <= NODE_RETRIES_UP_TO_BYTES
     attempts = 0
     while True:
-        attempts += 1
+        retries = ATTEMPTS - attempts - 1 if is_quick else 0
         parse_state, answer = await asyncio.gather(
-            asyncio.to_thread(load_parser), _run_script(host, packed)
+            asyncio.to_thread(load_parser), _run_script(host, packed, retries)
         )
+        attempts += max(1, answer.stdout.count(b"\n#vmferry version "))
         answers = await run_in_thread(split_answers, answer)
         try:
             state = await run_in_thread(parse_state, host.name, answers, agents, before)
         except VmferryError as error:
             error.where = error.where or host.name
             raise
-        if state.proven or attempts == ATTEMPTS:
+        if state.proven or attempts >= ATTEMPTS:
             return replace(state, attempts=attempts)
 
 
@@ -118,18 +145,18 @@ async def fetch_saved_state(host: Host, agents: Agents) -> PacemakerState | None
     return replace(state, cluster=replace(state.cluster, nodes=nodes, dc=None, quorum=None))
 
 
-async def _run_script(host: Host, packed: bool) -> CommandResult:
+async def _run_script(host: Host, packed: bool, retries: int) -> CommandResult:
     """Ask for a compressed answer if `packed`. If that fails on the node, ask again without."""
     if packed:
         with suppress(BadAnswer):
-            answer = await host.run(PACKED, packs=True)
+            answer = await host.run((*PACKED, str(retries)), packs=True)
             if answer.stdout:
                 return answer
-    return await host.run(COMMAND)
+    return await host.run((*COMMAND, "plain", str(retries)))
 
 
 def split_answers(answer: CommandResult) -> dict[str, CommandResult]:
-    """Split the script's output into each tool's answer; of a tool that ran twice, the second."""
+    """Split the script's output into each tool's answer; of a tool that ran again, the last."""
     stderr_parts = _START_OF_STDERR.split(answer.stderr)
     stderr_by_tool = dict(zip(stderr_parts[1::2], stderr_parts[2::2], strict=True))
     answers: dict[str, CommandResult] = {}

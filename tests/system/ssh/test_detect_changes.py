@@ -10,12 +10,14 @@ import subprocess
 import time
 from collections.abc import Iterator
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from backends.clusters.live import polling, watcher
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.ssh import Login
+from backends.clusters.ssh import HostPool, Login
+from backends.command_log import CommandLog
 from backends.model.cluster import NodeState
 from support.ssh.fixtures import Serve
 from support.ssh.site import Site
@@ -263,6 +265,33 @@ async def test_change_between_status_and_cib_queries_is_not_lost(site: Site, alp
         )
         happens(site, 2, standby=False)
         await shown(backend, NodeState.STANDBY)
+
+
+@pytest.mark.parametrize(
+    ("last_update", "attempts", "proven"), [(1, 1, True), (2, 2, True), (3, 3, True), (9, 3, False)]
+)
+async def test_a_changing_cluster_is_read_again_within_one_command(
+    site, alpha, last_update, attempts, proven
+):
+    happens(site, 1, standby=False)
+    cluster(site, "exit 1")
+    pool = HostPool(["alpha"], Login(ssh_config=site.config), CommandLog())
+    try:
+        host = await pool.first_reachable()
+        before = await watcher.fetch_state(host)
+        site.program(
+            "crm_mon",
+            f". {site.home}/state\n[ $updates = {last_update} ] ||"
+            f" echo updates=$((updates + 1)) standby=true >{site.home}/state\n"
+            f"cat <<E\n{STATUS}\nE",
+        )
+        host.run = AsyncMock(wraps=host.run)
+        state = await watcher.fetch_state(host, before=before)
+    finally:
+        await pool.close()
+    assert (state.attempts, state.proven, host.run.call_count) == (attempts, proven, 1)
+    assert state.cib.version.num_updates == attempts
+    assert (state.cluster.nodes[0].state is NodeState.STANDBY) is (last_update > 1)
 
 
 async def test_repeated_notification_during_a_read_causes_no_second_read(
