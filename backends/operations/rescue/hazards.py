@@ -101,6 +101,8 @@ class StandingTransitions:
         self._inputs: object = None
         self._running: set[str] = set()
         self._standing: set[str] = set()
+        self._undecided: set[str] = set()
+        """The copies that first appeared together with the last change, as after a move's write."""
 
     def find(self, cluster: Cluster) -> set[str]:
         """Return the VMs for which nothing that aborts a transition has changed since before their
@@ -109,8 +111,13 @@ class StandingTransitions:
         vms = ((cluster.vm(each.vm), each.source) for each in cluster.migrations)
         running = {vm.id for vm, source in vms if vm is not None and _asked(vm, source)}
         is_unchanged = inputs is not None and inputs == self._inputs
-        aborted = self._running - self._standing if is_unchanged else running
-        self._inputs, self._running, self._standing = inputs, running, running - aborted
+        begun = running - self._running
+        if not is_unchanged:
+            self._standing, self._undecided = set(), begun
+        elif begun:
+            # An aborted transition begins nothing more, and the next waits for its copies.
+            self._standing = self._standing | begun | self._undecided
+        self._inputs, self._running, self._standing = inputs, running, self._standing & running
         return self._standing
 
 

@@ -145,7 +145,9 @@ def why_guard(now: Situation) -> MoveOutcome | None:
 def _steer_copy(now: Situation, copy: Copy, migration: Migration) -> Iterator[Step]:
     vm, cause = now.vm, why_abort(now, copy, migration)
     if cause is None:
-        if now.safeguard is not None and migration.iteration:
+        # QEMU counts the switch-over as a pass, so even an idle guest ends with a third one.
+        is_sent = migration.remaining_bytes == 0
+        if now.safeguard is not None and migration.iteration and not is_sent:
             budget_ms = now.safeguard.max_pause_ms
             if not allowed_pause_ms(vm, migration, budget_ms) <= copy.pause_ms <= budget_ms:
                 yield Step.RAISE_PAUSE

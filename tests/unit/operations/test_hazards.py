@@ -126,6 +126,17 @@ def test_a_transition_whose_beginning_was_missed_does_not_count_as_standing():
     assert not any(transitions.find(known(copying())) for _ in range(3))
 
 
+@pytest.mark.parametrize(("digest", "standing"), [(1, {"web1", "web2"}), (2, {"web2"})])
+def test_a_later_copy_vouches_for_an_earlier_one_unless_a_change_was_seen(digest, standing):
+    transitions = StandingTransitions()
+    transitions.find(known(copying()))
+    one = known(copying(), status_digest=digest)
+    assert not transitions.find(one)
+    vms = (*one.vms, replace(one.vm("web1"), id="web2"))
+    migrations = (*one.migrations, replace(one.migrations[0], vm="web2"))
+    assert transitions.find(replace(one, vms=vms, migrations=migrations)) == standing
+
+
 def without_source(state: NodeState) -> tuple[Cluster, VM]:
     cluster, known = at(vm("web1", history=()), "charlie")
     nodes = tuple(replace(n, state=state) if n.name == "alpha" else n for n in NODES)

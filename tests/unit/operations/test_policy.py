@@ -54,6 +54,16 @@ def test_next_step_during_a_copy(facts, step):
     assert next_step(copying(**facts)) is step
 
 
+@pytest.mark.parametrize(
+    ("remaining_bytes", "step"),
+    [(1 << 20, Step.RAISE_PAUSE), (None, Step.RAISE_PAUSE), (0, Step.CHECK_REPLICA)],
+)
+def test_the_pause_is_not_raised_once_all_memory_is_sent(remaining_bytes, step):
+    cluster = copying().cluster
+    third_pass = replace(cluster.migrations[0], iteration=3, remaining_bytes=remaining_bytes)
+    assert next_step(copying(cluster=replace(cluster, migrations=(third_pass,)))) is step
+
+
 @pytest.mark.parametrize(("quorum", "step"), [(True, Step.ABORT), (False, Step.CHECK_REPLICA)])
 def test_only_a_partition_with_quorum_gives_up_a_lost_target(quorum, step):
     cluster = with_node(copying().cluster, "bravo", NodeState.UNCLEAN)
