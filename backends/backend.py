@@ -184,7 +184,17 @@ class Backend(ABC):
         self, vms: Sequence[str], nodes: Sequence[str]
     ) -> Mapping[str, Mapping[str, Prediction]]:
         """Like `predict`, by VM and node, as if each VM were the only one that moves."""
-        return {vm: await self.predict([vm], nodes) for vm in vms}
+        predictions = dict(await self.predict_independent(vms, nodes))
+        for vm in vms:
+            if vm not in predictions:
+                predictions[vm] = await self.predict([vm], nodes)
+        return predictions
+
+    async def predict_independent(
+        self, vms: Sequence[str], nodes: Sequence[str]
+    ) -> Mapping[str, Mapping[str, Prediction]]:
+        """Return the part of `predict_separately` that needs no simulation for each VM."""
+        return {}
 
     @abstractmethod
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:

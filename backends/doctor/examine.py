@@ -205,10 +205,19 @@ async def _predict(
 ) -> None:
     """Add the scheduler's predictions.
 
-    One VM at a time: while the queried node runs a long simulation, it answers nothing else.
+    The independent VMs of a node share one simulation. The others follow one at a time: while the
+    queried node runs a long simulation, it answers nothing else.
     """
-    for vm, targets in dependencies.to_ask(context).items():
-        predictions[vm] = await backend.predict([vm], targets) if targets else {}
+    asked = dependencies.to_ask(context)
+    by_targets: dict[tuple[str, ...], list[str]] = defaultdict(list)
+    for vm, targets in asked.items():
+        by_targets[targets].append(vm)
+    for targets, vms in by_targets.items():
+        if targets and len(vms) > 1:
+            predictions.update(await backend.predict_independent(vms, targets))
+    for vm, targets in asked.items():
+        if vm not in predictions:
+            predictions[vm] = await backend.predict([vm], targets) if targets else {}
 
 
 async def _missing(predicting: asyncio.Task[None], limit_s: float) -> str:

@@ -230,13 +230,11 @@ class LiveBackend(Backend):
     ) -> AsyncGenerator[Mapping[str, Prediction], None]:
         return self._questions.predict_each(vms, nodes, ids_kept_by_moves(self.cluster, vms))
 
-    async def predict_separately(
+    async def predict_independent(
         self, vms: Sequence[str], nodes: Sequence[str]
     ) -> Mapping[str, Mapping[str, Prediction]]:
         kept = ids_kept_by_moves(self.cluster, vms)
-        predictions = await self._questions.predict_separately(vms, nodes, kept)
-        rest = [vm for vm in vms if vm not in predictions]
-        return {**predictions, **await super().predict_separately(rest, nodes)}
+        return await self._questions.predict_separately(vms, nodes, kept)
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         self._require_supported()

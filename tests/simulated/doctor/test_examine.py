@@ -139,6 +139,25 @@ async def test_a_scheduler_that_says_nothing_is_not_waited_for(
     assert "the scheduler did not answer within" in unknown[0].seen
 
 
+async def test_only_vms_that_a_joint_prediction_leaves_out_are_asked_about_alone() -> None:
+    together, alone = [], []
+
+    class Joint(SimulatedBackend):
+        async def predict_independent(self, vms, nodes):
+            together.extend(vms[1:])
+            return {vm: await SimulatedBackend.predict(self, [vm], nodes) for vm in vms[1:]}
+
+        async def predict(self, vms, nodes):
+            alone.extend(vms)
+            return await super().predict(vms, nodes)
+
+    async with Joint(3, 30, speed=0, scenario="calm") as backend:
+        report = await examine(backend)
+    judged = [each for each in report.findings if each.check == "dependencies"]
+    assert together and sorted(together + alone) == sorted(each.vm for each in judged)
+    assert all(each.state is not State.UNKNOWN for each in judged)
+
+
 def test_a_login_that_is_not_root_is_said() -> None:
     report = judge(make({"alpha": {"user": "1000\n"}, "bravo": {"user": "0\n"}}))
     logins = [each for each in report.findings if each.check == "login"]
