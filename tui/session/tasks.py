@@ -220,6 +220,8 @@ def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecas
         if migration.pass_bytes:
             facts[0] = (f"pass {migration.iteration}", Tone.STRONG)
         keys.insert(0, ("D", "Force"))
+    elif migration.percent is None:
+        facts = [(migration.activity, Tone.TEXT)]
     else:
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
         rest_s, is_of_pass = time_left_s(migration, forecast)

@@ -83,10 +83,10 @@ def _line(task: Task, width: int, title_cells: int) -> Content:
     if task.vm is not None:
         title = title.truncate(title_cells, ellipsis=True, pad=True)
     if task.percent is not None:
-        cells = room - title_cells - max(_FACTS_CELLS, facts.cell_length) - 1
+        cells = room - title_cells - max(_FACTS_CELLS, facts.cell_length) - 2
         filled, empty = gauge_parts(task.percent, max(_NARROWEST_BAR, min(_WIDEST_BAR, cells)))
         title = Content.assemble(
-            title, " ", styled(filled, task.title[1]), styled(empty, Tone.FAINT)
+            title, "  ", styled(filled, task.title[1]), styled(empty, Tone.FAINT)
         )
     return (title + facts).truncate(room, ellipsis=True, pad=True) + keys
 

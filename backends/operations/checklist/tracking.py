@@ -5,6 +5,7 @@ open_checklist ─► advance (each report), observe (each redraw) ─► close
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
@@ -83,7 +84,7 @@ def is_notice(progress: Progress) -> bool:
     if progress.is_note or progress.is_output or progress.stage in _RESCUING:
         return True
     if progress.stage is Stage.RELEASING:
-        return not progress.is_command
+        return True  # The end of a rescue.
     return progress.stage is Stage.DONE and bool(progress.vm) and not _find_arrival(progress)
 
 
@@ -116,7 +117,7 @@ def close(checklist: Checklist, cluster: Cluster, *, has_failed: bool) -> Checkl
         if node.status is Status.WAITING:
             checklist = _put_node(checklist, Item(node.name, Status.UNDONE, "still to do"))
         elif node.status is Status.ACTIVE and has_failed:
-            failed = Item(node.name, Status.FAILED, f"stopped while {node.text}")
+            failed = Item(node.name, Status.FAILED, f"failed (last step: {node.text})")
             checklist = _put_node(checklist, failed)
         elif node.status is Status.ACTIVE:
             checklist = _put_node(checklist, Item(node.name, Status.UNDONE, "not finished"))
@@ -160,16 +161,22 @@ def _take_step(
 ) -> Checklist:
     checklist = _close_trips(checklist, cluster)
     trips = _plan_trips(checklist, step.targets, cluster)
-    checklist = replace(checklist, vms=trips, step="", output=())
-    # The line begins with the name of the node.
-    words = progress.text.removeprefix(f"{step.node} is ").split()
-    text = " ".join(word for word in words if word != step.node)
+    checklist = replace(checklist, vms=trips, step="")
+    if progress.stage is not Stage.CHANGING:  # An update that hangs needs its last lines most.
+        checklist = replace(checklist, output=())
+    text = _without_name(progress.text, step.node)
     if progress.stage is Stage.DONE:
         took = span_text(cluster.taken_at - checklist.turn_began_at)
         return _put_node(checklist, Item(step.node, Status.DONE, f"{text} after {took}"))
     if step.node != checklist.turn:
         checklist = replace(checklist, turn=step.node, turn_began_at=cluster.taken_at)
     return _put_node(checklist, Item(step.node, Status.ACTIVE, text))
+
+
+def _without_name(text: str, node: str) -> str:
+    """Shorten a text for the line of a node, which begins with its name."""
+    name = re.escape(node)
+    return re.sub(rf"^{name} (is )?| {name}(?=[ ,]|$)", "", text, count=1)
 
 
 def _plan_trips(

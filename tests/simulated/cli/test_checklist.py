@@ -9,7 +9,7 @@ from backends.model.checklist import Item, Status
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import Checklist, advance, close
 from backends.operations.checklist.trips import Trip, plan_trip
-from backends.operations.core.steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage, TurnStep
 from support.cli.scene import calm, copying, end_of, on
 from support.cli.terminal import on_terminal
 from tui.cli.formats.checklist import format_running
@@ -118,3 +118,11 @@ def test_a_restart_without_consent_is_no_success():
     backend.world.advance(600)
     [line] = close(checklist, end_of(backend), has_failed=False).vms
     assert line.status is Status.FAILED and "was restarted" in line.text
+
+
+def test_the_output_of_a_silent_update_stays_in_view():
+    cluster = end_of(calm())
+    output = Progress("", Stage.CHANGING, "Unpacking", is_output=True)
+    silence = Progress("", Stage.CHANGING, "updating alpha, no output", turn=TurnStep("alpha"))
+    checklist = advance(advance(Checklist(), output, cluster), silence, cluster)
+    assert (checklist.nodes[0].text, checklist.output) == ("updating, no output", ("Unpacking",))

@@ -27,7 +27,7 @@ async def let_pass(operator, seconds):
 async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(backend, journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "web1", "bravo")
-        line = r"➜ web1 → bravo [━╸─]{16,} +\d+% .*iB/s  .*0:\d\d left +a Abort"
+        line = r"➜ web1 → bravo  [━╸─]{16,} +\d+% .*iB/s  .*0:\d\d left +a Abort"
         await let_pass(operator, 7)
         await operator.until(lambda: matches(operator, line), "its line", step_s=0)
         for key in "2345":
