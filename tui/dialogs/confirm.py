@@ -409,6 +409,8 @@ class ConfirmDialog(Modal[Then]):
     def take_key(self, key: Key) -> bool:
         """Take the keys that the input line must not get, and an Enter that was pressed before the
         proposal was on the screen."""
+        if key.key == "ctrl+u" and isinstance(self.focused, Input) and self.focused.value:
+            return False  # It erases a mistyped word, as in a shell, and turns no option.
         for switch in filter(self._is_offered, self._switches()):
             if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
                 self._turn(switch)

@@ -143,6 +143,7 @@ class TaskList:
         if state.off:
             off = f"✖ {name_with_verb(state.off)} still OFF until it continues"
             yield Task(("", Tone.TEXT), ((off, Tone.BAD),))
+        yield from list_output(list(self._reboot.output), len(self._reboot.output))
 
     def _list_reboot_keys(
         self, state: RebootState, queue: QueueState | None

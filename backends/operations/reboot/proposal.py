@@ -62,6 +62,8 @@ async def propose_reboot(
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
     does = "Reboots" if plan.reboot.command else "Empties"
+    if plan.reboot.update:
+        does = "Updates and reboots" if plan.reboot.command else "Updates"
     order = _describe_order(plan, context.backend.cluster.dc)
     without = f", without {some_of([*plan.left_out])}" if plan.left_out else ""
     summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)

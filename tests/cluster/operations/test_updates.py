@@ -9,6 +9,10 @@ from support.engine.node_witness import boot_ids, rebooted_since
 from support.engine.operator import FAILED
 
 
+def texts(ended):
+    return [each.get("text") for each in ended.documents]
+
+
 @pytest.mark.long
 @pytest.mark.variant
 def test_a_node_is_rebooted_only_after_an_update_that_survives_vmferry(vmferry, aftermath, lab):
@@ -22,7 +26,7 @@ def test_a_node_is_rebooted_only_after_an_update_that_survives_vmferry(vmferry, 
     )
     with hurried(lab):
         ended = vmferry.run("rolling-reboot", "charlie", "--update", failing, "--yes", code=FAILED)
-        assert "no space on charlie" in ended.said and "exited with 100" in ended.said
+        assert "no space on charlie" in texts(ended) and "exited with 100" in ended.said
         assert "charlie" not in lab.cluster.placement().values()
         go_on = ("rolling-reboot", "--continue", "--yes")
         vmferry.kill(*go_on, "--update", good, at="after update-runs")
@@ -32,6 +36,6 @@ def test_a_node_is_rebooted_only_after_an_update_that_survives_vmferry(vmferry, 
         )
         assert not rebooted_since(lab, before)
         lab.run("charlie", "touch", "/run/go-on")
-        assert "1 run as root" in vmferry.run(*go_on).said
+        assert "1 run as root" in texts(vmferry.run(*go_on))
     assert rebooted_since(lab, before) == {"charlie"}
     aftermath.check()
