@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import Awaitable, Collection, Iterable, Iterator
 from functools import partial
-from itertools import chain, starmap
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
@@ -18,7 +17,6 @@ from backends.analysis.moves.risks import (
     risks,
     unknown_libvirt,
 )
-from backends.analysis.moves.verdict import make_plan
 from backends.analysis.pauses import warn_of_pauses
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
@@ -27,7 +25,7 @@ from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.commands import clear_node_history, moves, standby
+from backends.model.commands import standby
 from backends.model.consent import MigrationTerms
 from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer, VmferryError
@@ -39,6 +37,7 @@ from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
 from backends.operations.core.bystanders import warn_of_stopped_storage
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
+from backends.operations.core.failure_warnings import warn_of_failures
 from backends.operations.core.libvirt import warn_of_unknown, why_probe_fences, why_target_is_fenced
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.outlook import Outlook, describe_safeguards
@@ -48,7 +47,6 @@ from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.risks import list_known_risks
 from backends.operations.core.safeguards import (
     Safeguards,
-    choose_safeguards,
     derive_safeguards,
     forecast_migrations,
 )
@@ -243,9 +241,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
         outlook = Outlook(warnings=(f"no migration can be protected: {error.text}",))
         commands = await _list_writes(draft, safeguards)
-    failures = await asyncio.gather(
-        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
-    )
+    failures = await warn_of_failures(backend, safeguards, draft.verdicts)
     storage = await warn_of_stopped_storage(backend, draft.actions, moved_by(draft.commands))
     # The notes of many VMs would hide the warnings.
     shown = len(outlook.notes) if len(safeguards.vms) == 1 else 0
@@ -255,7 +251,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         draft,
         forecast=(*draft.forecast, *outlook.notes[:shown], *_describe_total(draft)),
         risks=(*draft.risks, *outlook.notes[shown:], *outlook.routine, *later),
-        warnings=(*draft.warnings, *outlook.warnings, *storage, *chain.from_iterable(failures)),
+        warnings=(*draft.warnings, *outlook.warnings, *storage, *failures),
     )
 
 
@@ -291,15 +287,6 @@ async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Comm
     given = (cib, cluster, draft.commands, draft.actions, safeguards, adopted)
     write = partial(list_writes, clears_at_once=not draft.verdicts, evacuates=draft.evacuates)
     return await run_in_thread(write, *given)
-
-
-async def _warn_of_failures(
-    backend: Backend, safeguards: Safeguards, verdict: Verdict
-) -> tuple[str, ...]:
-    move = moves(dict.fromkeys(verdict.vms, verdict.node))
-    guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
-    first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)
-    return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
