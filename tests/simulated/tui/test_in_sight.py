@@ -112,7 +112,7 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         await operator.until_sees("◔ Rolling reboot  0 of 3 done")
         await operator.until_sees("charlie  rebooting for ", step_s=5)
         assert operator.sees("giving up at 30:00") and operator.sees("◔ charlie")
-        assert matches(operator, "· alpha +waiting") and matches(operator, "· bravo +waiting")
+        assert matches(operator, "· alpha +waiting") and matches(operator, "✔ bravo +rebooted")
         events = operator.controller.session_events
         assert not operator.sees("✖") and not events.unread
         assert any("reboot charlie" in event.text for event in events.log.events)

@@ -144,7 +144,7 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
         await operator.press("Z")
         await operator.until_sees("Continue the rolling reboot")
         await confirm(operator)
-        await operator.until_sees("now charlie")
+        await operator.until_sees("➜ charlie")
         await operator.until(lambda: hosts["charlie"].boots == 2, "it goes on", step_s=5)
         assert hosts["bravo"].boots == 2
 
