@@ -1,5 +1,7 @@
 """Where evacuation, failback and balance send VMs when memory is short or the operator chooses."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from backends.analysis.moves.footprint import occupied_bytes
@@ -9,9 +11,9 @@ from backends.operations.core.proposal import Context
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.failback import find_returns
 from backends.operations.move.balance import plan_balance, propose_balance
 from backends.operations.move.returns import plan_returns
-from backends.operations.unstandby import find_returns
 from support.cli.scene import calm, on
 from support.operations.staged import StagedCluster
 from support.virtual_clock import virtually
@@ -126,3 +128,16 @@ async def test_evacuation_and_failback_begin_with_the_largest_vm(journal):
     for vms in (leaving, returns.verdicts):
         sizes = [occupied_bytes(backend.cluster.vm(vm)) for vm in vms]
         assert len({*sizes}) > 1 and sizes == sorted(sizes, reverse=True)
+
+
+async def test_evacuation_asks_the_scheduler_about_all_moves_together(monkeypatch):
+    backend = StagedCluster(vms=24)
+    for guest in backend.world.state.guests.values():
+        guest.allow_migrate = True
+    questions = []
+    for name in ("simulate", "simulate_states", "predict"):
+        questions.append(AsyncMock(wraps=getattr(backend, name)))
+        monkeypatch.setattr(backend, name, questions[-1])
+    async with backend:
+        assert len((await plan_evacuation(backend, "alpha")).moves) >= 6
+    assert sum(each.await_count for each in questions) == 2  # The standby, and the moves.

@@ -33,7 +33,7 @@ async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
     away, back = (build_commands.standby(home, on=on) for on in (True, False))
     async with RecordedCluster(tools, cib) as backend:
         try:
-            plan = await plan_evacuation(backend, home)
+            plan = await plan_evacuation(backend, home, way=EvacuationWay.STANDBY)
         except Refused:
             return None
     said = {*plan.interrupted(EvacuationWay.STANDBY)}

@@ -7,6 +7,7 @@ import pytest
 
 from backends.model.errors import WorkflowFailed
 from backends.model.overview import PlanEdits
+from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
@@ -87,3 +88,13 @@ async def test_pins_go_after_a_kill(backend, context, command):
         with suppress(WorkflowFailed):  # It says that the evacuation has ended early.
             await carry_out(resume, backend, entry)
     assert (boots(backend), left_behind(backend)) == (before, [])
+
+
+async def test_restart_at_the_end_of_a_pin_needs_consent(backend, context):
+    restart = Action(ActionKind.MOVE, "web2", "bravo", "charlie")
+    backend.predict_also("--clear --resource web2", restart)
+    proposal = await propose_evacuation(context, "alpha")
+    assert proposal.stopped == ("web2",)
+    reports = await confirm_and_run(proposal.fallback)
+    assert "would stop web2" in reports[-1].text
+    assert not backend.cluster.node("alpha").standby and backend.cluster.vm("web2").constraints
