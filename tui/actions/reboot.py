@@ -233,7 +233,7 @@ class RollingRebootAction:
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         context = self._runner.context
-        switches = [choices.switch("end", "g", "give up, and leave all as it is")]
+        switches = [choices.switch("end", "g", "give up, and leave it so")]
         if "end" in choices and (off := self._reboot.list_left_off(context.backend.cluster)):
             switches.append(choices.switch("start", "r", f"start {some_of(off)} again"))
         try:

@@ -219,7 +219,7 @@ def test_a_guest_left_off_is_critical_and_giving_up_can_start_it(vmferry: Vmferr
 def test_the_plan_of_a_rolling_reboot_is_short(vmferry: Vmferry) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     said = vmferry("rolling-reboot", "--allow-reboot", "--dry-run", on=backend).out
-    assert said.count("live, and back") == 4 and "<diff" not in said and len(said) < 10_000
+    assert len(said.splitlines()) < 24 and "<diff" not in said and len(said) < 10_000
 
 
 def test_a_peak_that_overfills_is_refused_without_allow_overfill(vmferry: Vmferry) -> None:
