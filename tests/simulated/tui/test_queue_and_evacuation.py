@@ -393,4 +393,4 @@ async def test_vms_can_move_back_after_the_standby_of_a_colleague(backend, journ
         )
         await operator.press("b")
         await confirm(operator)
-        await operator.until_sees("can move back")
+        await operator.until_sees("Press b to return")
