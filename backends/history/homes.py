@@ -92,6 +92,11 @@ def _is_disabled(vm: VMResource) -> bool:
     return (vm.target_role or "").lower() == "stopped"
 
 
+def _is_erased(each: TransitionInput, vm: str, node: str) -> bool:
+    """Return whether the node's history has neither an arrival nor a stop of the VM."""
+    return all(op.task == "monitor" for op in each.cib.history.get(vm, ()) if op.node == node)
+
+
 def _list_being_left(operations: Iterable[Operation]) -> list[str]:
     return [each.node for each in operations if each.pending and each.task in _DEPARTURES]
 
@@ -140,6 +145,10 @@ class _Tracker:
     ) -> None:
         source = self._places.get(vm, hosts[0])
         place = self._places[vm] = source if source in hosts else hosts[0]
+        was_started = any(op.node == place and op.task == "start" for op in each.cib.history[vm])
+        if place != source and was_started and _is_erased(each, vm, source):
+            # One transition has fenced the node and recovered the VM, as after a failed stop.
+            self._displace(vm, _Home(source, each.at, has_failed=True))
         is_explained = self._find_home(vm, source) or self._find_home(vm, place)
         if place != source and not is_explained:
             self._moved_off.setdefault(source, {})[vm] = self._previous_at
@@ -158,10 +167,7 @@ class _Tracker:
             return
         self._places[vm.id] = place
         # A fenced node may be back before the next input. Only its empty history tells of that.
-        is_erased = not any(
-            operation.node == place and operation.task != "monitor"
-            for operation in each.cib.history.get(vm.id, ())
-        )
+        is_erased = _is_erased(each, vm.id, place)
         if place in closed or (is_erased and not vm.maintenance):
             self._displace(vm.id, _Home(place, each.at, has_failed=is_erased))
 

@@ -50,7 +50,7 @@ def test_a_fencing_that_no_input_shows_displaces_the_vm():
 
 
 def test_a_cold_move_displaces_nothing():
-    assert not list_homes(make_input(a=RUNS), make_input(a=STOPPED), make_input(b=RUNS))
+    assert not list_homes(make_input(a=RUNS), make_input(a=STOPPED), make_input(a=STOPPED, b=RUNS))
 
 
 def test_a_stop_of_pacemaker_displaces_the_vm():
@@ -59,7 +59,7 @@ def test_a_stop_of_pacemaker_displaces_the_vm():
 
 @pytest.mark.parametrize(("at", "homes"), [(60, ["a"]), (EMPTIED_WITHIN_S + 1, [])])
 def test_only_a_recent_move_counts_as_preparing_a_standby(at, homes):
-    assert list_homes(make_input(a=RUNS), make_input(at, standby="a", b=RUNS)) == homes
+    assert list_homes(make_input(a=RUNS), make_input(at, standby="a", a=STOPPED, b=RUNS)) == homes
 
 
 @pytest.mark.parametrize(

@@ -31,6 +31,11 @@ def test_cause_object_and_who_are_right(sample: Path) -> None:
     assert kept.truth.user is None or f"(by {kept.truth.user}" in summary(chain)
 
 
+def test_vms_count_as_displaced_if_one_transition_has_fenced_and_recovered() -> None:
+    kept = Kept.read(SAMPLES / "bookworm/a_stop_fails_and_the_node_is_fenced.tar.xz")
+    assert trace_vms(kept.inputs, "bravo", {}).displaced == ("db1", "mail1")
+
+
 def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
     kept = Kept.read(SAMPLES / "bookworm/the_dc_was_killed.tar.xz")
     inputs = of_the_cluster(kept.inputs)

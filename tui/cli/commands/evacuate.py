@@ -113,7 +113,13 @@ async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> N
         cli.report_needless(subject, f"{node} is in standby and empty")
         return
     proposal = await propose_revert(cli.context, node)
-    document = {"node": node, "way": way.value, "vms": [], "also": [], "memory": []}
+    document: dict[str, object] = {
+        "node": node,
+        "way": way.value,
+        "vms": [],
+        "also": [],
+        "memory": [],
+    }
     await cli.offer(
         proposal, document | actions_document(proposal) | eta_document(proposal), subject
     )
