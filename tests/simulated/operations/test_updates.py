@@ -110,3 +110,16 @@ async def test_no_update_begins_beside_a_guest_that_pacemaker_does_not_know(cont
     with pytest.raises(WorkflowFailed, match="wiki"):
         await begin(context, "upgrade")
     assert not charlie.updates
+
+
+async def test_an_update_may_stop_pacemaker_and_libvirt(context, charlie):
+    def stop_daemons(line):
+        if line.text.startswith("Reading"):
+            context.backend.world.execute(["systemctl", "stop", "pacemaker"], "charlie")
+            charlie.libvirt_down = "it is being updated"
+        elif line.text.startswith("Setting up linux"):
+            assert not charlie.online
+            charlie.libvirt_down = None
+
+    await begin(context, "upgrade", stop_daemons)
+    assert (charlie.boots, charlie.standby) == (2, False)
