@@ -311,6 +311,7 @@ class VmferryApp(App[None]):
     async def on_unmount(self) -> None:
         if self._opened.is_set():
             self._last_viewed.note(self._cluster_name, self._clock())
+            await self._main.controller.runner.wait_for_recalls()
         await self.backend.close()
 
     def action_step_history(self, towards: int) -> None:

@@ -99,7 +99,8 @@ def move_together(places: Mapping[str, str]) -> Command:
 def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
     """Return the edit that moves these VMs. `keep`: the constraints stay afterwards."""
     command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
-    return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
+    edit = Edit(lasts=keep, moves=tuple(places), targets=tuple(places.values()))
+    return replace(command, edit=edit)
 
 
 def pin(places: Mapping[str, str]) -> Command:
@@ -289,7 +290,7 @@ def take_turns(turns: Mapping[str, str]) -> Command:
         for vm, first in turns.items()
     )
     what = ", ".join(f"{vm} after {first}" for vm, first in turns.items())
-    purpose = f"migrate {what}, so that no failure meets another copy"
+    purpose = f"migrate {what}"
     return for_now(
         Command(
             (*SET_CONSTRAINTS, f"<constraints>{orders}</constraints>"),

@@ -27,6 +27,8 @@ class Edit(Struct, frozen=True):
     """Neighbours with the same name here are one write, and are never sent one by one."""
     moves: tuple[str, ...] = ()
     """The VMs that the edit is to move, whatever their stickiness."""
+    targets: tuple[str, ...] = ()
+    """The node for each of them."""
 
 
 class Command(Struct, frozen=True, omit_defaults=True):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from backends.clusters.simulated.state import Guest
+from backends.clusters.simulated.state import Guest, State
 from simulation.downtime import list_held_down
 from simulation.excuses import Limit, Reason
 from simulation.exit_codes import check_exit_code
@@ -58,8 +58,17 @@ def _excuse_write(
         return Reason.DEAD_TARGET
     if trial.conduct[process].may_cause(copied.id, STOPPED):
         return Reason.CONSENT
+    if _is_recall(state, changed):
+        return Reason.RECALL
     troubled = find_tied(state, filter(trial.referee.is_troubled, state.guests))
     return Reason.RESCUE if troubled and find_owners(state, changed) <= troubled else None
+
+
+def _is_recall(state: State, changed: set[str]) -> bool:
+    """Tell whether a write only begins or ends the holds of VMs that were to wait for a turn."""
+    owners = find_owners(state, changed)
+    held = find_owners(state, [each for each in changed if "name=maintenance" in each])
+    return bool(held) and owners == held and all(state.all_guests[vm].waits_for for vm in held)
 
 
 def _excuse_removal(trial: Trial, process: Process, setting: str) -> Reason | Limit | None:

@@ -102,15 +102,16 @@ def split_replicas(state: State) -> None:
         host.tells[drbd.PROC.name] = _SPLIT
 
 
-def show_disks(state: State, on_overlay: Collection[str]) -> None:
+def show_disks(state: State, on_overlay: Collection[str], *, is_on_drbd: bool) -> None:
     """Let each node's libvirt describe the guests that run there now. Only those on an overlay
     differ from their config files."""
     own = _OVERLAY_DISK if VM in on_overlay else replicas.DISK
-    files = replicas.make_config_files(state, VM).items()
+    owner = VM if is_on_drbd else ""
+    files = replicas.make_config_files(state, owner).items()
     contents = "".join(f"\n#file {path}\n{xml}" for path, xml in files)
     for name, host in state.hosts.items():
         host.tells["contents of config files"] = contents
-        disks = ((own if each.id == VM else "", each.domain) for each in state.known_to(name))
+        disks = ((own if each.id == owner else "", each.domain) for each in state.known_to(name))
         host.tells["domains"] = "".join(domain(disk, name=guest) for disk, guest in disks)
 
 

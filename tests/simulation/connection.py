@@ -36,7 +36,8 @@ class Connection(SimulatedBackend):
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         if self._trial.take_error(self.process, Query.PROBES):
             return Facts(node, {each.name: ProbeResult(1, "", ERROR) for each in probes})
-        clusters.show_disks(self.world.state, self._trial.witness.list_on_overlay())
+        on_overlay, operation = self._trial.witness.list_on_overlay(), self._trial.operation
+        clusters.show_disks(self.world.state, on_overlay, is_on_drbd=operation.is_on_drbd)
         return await super().collect(node, probes)
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING
 
-from backends.clusters.simulated.state import MiB
+from backends.clusters.simulated.state import MiB, Stage
 from simulation.clusters import split_replicas
 from simulation.obstacles import ORDERS, VMFERRY
 from simulation.witness import copying
@@ -184,7 +184,7 @@ def _find_last_node(trial: Trial) -> str:
 def _split(trial: Trial) -> None:
     """Leave the newest data only where the guest runs, or where it ran last."""
     newest = _find_last_node(trial)
-    if trial.state.hosts[newest].alive and not trial.witness.stale:
+    if trial.operation.is_on_drbd and trial.state.hosts[newest].alive and not trial.witness.stale:
         split_replicas(trial.state)
         trial.witness.stale |= {(trial.roles.vm, n) for n in trial.state.hosts if n != newest}
 
@@ -212,13 +212,14 @@ def _add_order(trial: Trial) -> None:
 
 def _take_snapshot(trial: Trial) -> None:
     boot = trial.witness.boots[trial.roles.vm]
-    if boot is not None:
+    if boot is not None and trial.operation.is_on_drbd:
         trial.witness.overlays.add((trial.roles.vm, boot))
 
 
 def _can_back_up(trial: Trial, moment: Moment) -> bool:
     guest = trial.state.all_guests[trial.roles.vm]
-    is_idle = guest.activity is None and guest.orphaned_copy is None
+    waits = guest.activity is not None and guest.activity.stage is Stage.WAITING
+    is_idle = (guest.activity is None or waits) and guest.orphaned_copy is None
     return moment is not Moment.SENDING and is_idle and bool(guest.runs_on)
 
 

@@ -44,6 +44,8 @@ class Operation:
     """Whether it may leave out a VM that has constraints."""
     has_queue: bool = False
     """Whether it empties the source VM by VM, so that one that has to wait holds up no other."""
+    is_on_drbd: bool = True
+    """Whether the VM has its disk on DRBD. Otherwise it has none."""
     fences_source: bool = False
     deletes_orders: bool = False
 
@@ -102,6 +104,15 @@ def _tied(world: World, roles: Roles) -> None:
     companion.colocated_with, companion.memory_bytes = roles.vm, 2 * companion.memory_bytes
     world.state.configured()
     world.live_through(iter([_AT_REST_S]))
+
+
+def _lined_up(world: World, roles: Roles) -> None:
+    """Gather four independent VMs on the source. `VM` and `OTHER` have to wait for a slot."""
+    for vm, factor in {NEIGHBOUR: 8, DEPENDENT: 4, VM: 2, roles.other: 1}.items():
+        guest = world.guest(vm)
+        guest.after = ()
+        _typed(*(each.format(vm=vm, target=roles.source) for each in _MIGRATE))(world, roles)
+        guest.memory_bytes *= factor
 
 
 def _copying(world: World, roles: Roles) -> None:
@@ -354,6 +365,7 @@ OPERATIONS = {
     ),
     "evacuate": _EVACUATION,
     "evacuate-singly": replace(_EVACUATION, line="evacuate {source} --at-once 1"),
+    "evacuate-many": replace(_EVACUATION, setup=_lined_up, is_on_drbd=False),
     "evacuate-standby": replace(_EVACUATION, line="evacuate {source} --standby", has_queue=False),
     "unstandby": Operation(
         "unstandby {source}",

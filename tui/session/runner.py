@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from functools import partial
+from weakref import WeakSet
 
 from msgspec import Struct
 from textual.content import Content
@@ -30,6 +32,7 @@ from backends.operations.checklist.tracking import (
 )
 from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, RunWorkflow, Stage
+from backends.operations.move.following import RECALLED_WITHIN_S
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.runner import run_proposal
 from tui.dialogs.content import READ_ONLY, Confirmation, Make, Then, point, refused
@@ -95,6 +98,7 @@ class ActionRunner:
         self.policy = DEFAULT_POLICY
         self.last_findings: Callable[[], tuple[Report | None, Audit | None]] = lambda: (None, None)
         """What the session's doctor and audit have found."""
+        self._tasks: WeakSet[asyncio.Task[bool]] = WeakSet()
         self.under_way: list[RunningAction] = []
         """Confirmed actions that have not ended."""
         self.steps: dict[RunningAction, Progress] = {}
@@ -204,8 +208,20 @@ class ActionRunner:
     async def _carry_out(
         self, action: RunningAction, workflow: RunWorkflow, then: Then | None
     ) -> None:
-        if await self._run(action, workflow) and then is not None:
+        # Textual cancels a worker twice when the app ends. The second time would end the recall.
+        task = asyncio.create_task(self._run(action, workflow))
+        self._tasks.add(task)
+        try:
+            has_succeeded = await asyncio.shield(task)
+        finally:
+            task.cancel()
+        if has_succeeded and then is not None:
             then()
+
+    async def wait_for_recalls(self) -> None:
+        """Give the cancelled actions time to call off the moves that have not begun."""
+        if running := [task for task in self._tasks if not task.done()]:
+            await asyncio.wait(running, timeout=RECALLED_WITHIN_S)
 
     async def _run(self, action: RunningAction, workflow: RunWorkflow) -> bool:
         """Run it to its end; returns whether it has ended well."""

@@ -19,6 +19,7 @@ from backends.analysis.moves.basis import (
     used_bytes,
 )
 from backends.analysis.moves.batches import batches
+from backends.analysis.moves.lanes import fill_lanes
 from backends.analysis.moves.worst_case import (
     ONE_STREAM,
     SHORTEST_TIMEOUT_S,
@@ -124,10 +125,14 @@ def converges_easily(estimate: Estimate) -> bool:
 
 
 def estimate_total_s(
-    estimates: Sequence[Estimate], alone: Collection[str], at_once: int
+    estimates: Sequence[Estimate],
+    alone: Collection[str],
+    at_once: int,
+    independent: Collection[str] = (),
 ) -> float | None:
     """From the first of these moves to the last arrival; `None` if one has no figure. `alone`: the
-    VMs beside which no other migrates. One node is emptied after the other."""
+    VMs beside which no other migrates. `independent`: those that take the next free slot.
+    One node is emptied after the other."""
     if not estimates or any(each.expected_s is None for each in estimates):
         return None
     by_source = defaultdict[str, dict[str, Estimate]](dict)
@@ -135,10 +140,16 @@ def estimate_total_s(
         by_source[each.source][each.vm] = each
     total_s = 0.0
     for leaving in by_source.values():
-        for vms in batches({vm: (e.source, e.target) for vm, e in leaving.items()}, alone, at_once):
-            wave = [leaving[vm] for vm in vms]
-            longest_s = max(each.expected_s or 0 for each in wave)
-            total_s += _BESIDES_S + max(longest_s, sum(each.line_s for each in wave))
+        trips = {vm: (each.source, each.target) for vm, each in leaving.items()}
+        seconds = {vm: each.expected_s or 0 for vm, each in leaving.items()}
+        paced = {vm: trips.pop(vm) for vm in leaving if vm in independent}
+        writes = [[[vm] for vm in batch] for batch in batches(trips, alone, at_once)]
+        if paced:
+            writes.append(fill_lanes(paced, seconds, at_once))
+        for lanes in writes:
+            longest_s = max(sum(seconds[vm] for vm in lane) for lane in lanes)
+            line_s = sum(leaving[vm].line_s for lane in lanes for vm in lane)
+            total_s += _BESIDES_S + max(longest_s, line_s)
     return total_s
 
 

@@ -9,7 +9,7 @@ from statistics import fmean
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import batches
+from backends.analysis.moves.batches import Trip, batches
 from backends.model.cluster import Migration
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -92,6 +92,12 @@ class QueueItem(Struct, frozen=True):
     ended_at: float | None = None
     is_postponed: bool = False
     """Whether it lets the others go first, because its VM cannot migrate for a while."""
+    is_sent: bool = False
+    """Whether it is in the CIB, and was to wait there for a free slot."""
+
+    @property
+    def trip(self) -> Trip:
+        return self.source or self.move.node, self.move.node
 
     @property
     def vm(self) -> str:
@@ -138,10 +144,11 @@ class QueueState(Struct, frozen=True):
         return self._with(items)
 
     def with_none_waiting(self, why: str) -> QueueState:
-        """A copy in which all waiting moves are skipped."""
+        """A copy in which all waiting moves are skipped. One that was sent has to be recalled
+        first."""
         return self._with(
             replace(item, state=ItemState.SKIPPED, text=why)
-            if item.state is ItemState.QUEUED
+            if item.state is ItemState.QUEUED and not item.is_sent
             else item
             for item in self.items
         )
@@ -166,7 +173,7 @@ class QueueState(Struct, frozen=True):
         if self.having(ItemState.RUNNING) or self.paused or self.stopped is not None:
             return ()
         waiting = {item.vm: item for item in self.ready}
-        trips = {vm: (i.source or i.move.node, i.move.node) for vm, i in waiting.items()}
+        trips = {vm: i.trip for vm, i in waiting.items()}
         return tuple(waiting[vm] for vm in next(batches(trips, (), self.limit), ()))
 
 
@@ -184,7 +191,12 @@ def eta_s(items: Sequence[QueueItem], limit: int = 1) -> float | None:
     sizes = {vm: item.memory_bytes for vm, item in waiting.items()}
     if pace is None or None in left or None in sizes.values():
         return None
-    trips = {vm: (item.source or item.move.node, item.move.node) for vm, item in waiting.items()}
+    trips = {vm: item.trip for vm, item in waiting.items()}
+    if any(item.is_sent for item in waiting.values()):
+        # Each of them takes the next free slot.
+        all_bytes = [size or 0 for size in (*left, *sizes.values())]
+        lane_bytes = max(*all_bytes, sum(all_bytes) / max(len(running), limit))
+        return float(round(lane_bytes / pace.bytes_per_s + pace.overhead_s))
     # Copies of one batch run in parallel, and the rates were measured that way.
     longest = [max(sizes[vm] or 0 for vm in batch) for batch in batches(trips, (), limit)]
     copying_s = (sum(longest) + max((size or 0 for size in left), default=0)) / pace.bytes_per_s

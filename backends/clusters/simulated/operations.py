@@ -163,6 +163,8 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
             op_history.cancel_monitor(guest, activity.source)
         timeout = guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S
         _enter(state, guest, activity, Stage.MIGRATE_TO, timeout)
+    elif activity.kind is ActionKind.MOVE and _has_earlier_copy(state, activity):
+        return  # It stays requested, and the scheduler may still decide otherwise.
     elif activity.kind is ActionKind.START:
         _start(state, guest, activity)
     elif activity.source is not None:

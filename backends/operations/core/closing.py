@@ -61,7 +61,7 @@ class ClosingCheck:
         risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
-        self._is_settled = False
+        self._is_settled = self._is_waived = False
         if not is_interim:
             self._supervisor.ledger = self._ledger
         elif (outer := self._supervisor.ledger) is not None:
@@ -75,6 +75,8 @@ class ClosingCheck:
         with self._supervisor.observing(self._observe):
             try:
                 yield
+                if self._is_waived:
+                    return
                 await self.settle()
             except VmferryError as error:
                 setbacks = note_setbacks(error, self._backend.cluster)
@@ -93,6 +95,10 @@ class ClosingCheck:
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
                 texts.append(own)
             raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
+
+    def waive(self) -> None:
+        """Skip an interim check after which nothing is sent."""
+        self._is_waived = True
 
     def _observe(self, cluster: Cluster) -> None:
         """Take a state. The writes may have edited, moved or held more than the plan knew."""

@@ -10,6 +10,7 @@ from functools import partial
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
 from backends.analysis.hosts import why_start_fails
+from backends.analysis.moves.batches import at_once
 from backends.analysis.moves.estimate import about
 from backends.analysis.moves.risks import (
     automatic_protection,
@@ -42,6 +43,7 @@ from backends.operations.core.libvirt import warn_of_unknown, why_probe_fences, 
 from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.outlook import Outlook, describe_safeguards
 from backends.operations.core.overview import add_overview, add_refused_rows
+from backends.operations.core.pacing import find_pacing, join_commands
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.risks import list_known_risks
@@ -69,7 +71,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     main_commands = tuple(command for command in main if is_by_hand or command.edit is None)
     reading = asyncio.create_task(_read_facts(draft))
     facts, audit, draft = await asyncio.gather(
-        reading, _audit(draft, reading), _add_safeguards(_adopt(draft))
+        reading, _audit(draft, reading), _add_safeguards(_adopt(draft), reading)
     )
     context = draft.context
     if context.report is not None and facts.report.findings:  # else it covers only these moves
@@ -224,7 +226,7 @@ def _adopt(draft: Proposal[P]) -> Proposal[P]:
     return replace(draft, adopted=adopted, effects=(*draft.effects, *remarks))
 
 
-async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
+async def _add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Proposal[P]:
     """Add protection and forecast, and the other guests that a failure would stop all the same."""
     context, backend = draft.context, draft.context.backend
     terms = MigrationTerms(context.policy, draft.protected, draft.stopped)
@@ -232,10 +234,15 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         backend, context.journal, draft.actions, terms, limit=draft.at_once
     )
     safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(draft.commands))
-    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, draft.at_once)
+    limit = draft.at_once or at_once(backend.cluster)
+    if len(safeguards.vms) > limit:
+        await reading  # It finds out which VMs are on DRBD.
+    pacing = (await find_pacing(backend, safeguards, limit)).without(_list_entangled(draft))
+    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, limit, pacing.sizes)
     terms = replace(terms, risks=list_known_risks(safeguards))
     try:
-        commands = await _list_writes(draft, safeguards)
+        joined = join_commands(backend.cluster, draft.commands, pacing)
+        commands = await _list_writes(replace(draft, commands=tuple(joined)), safeguards)
     except BadAnswer as error:
         safeguards = Safeguards()
         terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
@@ -253,6 +260,13 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         risks=(*draft.risks, *outlook.notes[shown:], *outlook.routine, *later),
         warnings=(*draft.warnings, *outlook.warnings, *storage, *failures),
     )
+
+
+def _list_entangled(draft: AnyProposal) -> set[str]:
+    """Return the VMs whose moves need room from another, or are more than a live migration."""
+    plain = (VerdictKind.LIVE, VerdictKind.NO_ROOM)
+    others = (vm for verdict in draft.verdicts if verdict.kind not in plain for vm in verdict.vms)
+    return {*draft.given_room, *others}
 
 
 def _describe_total(proposal: AnyProposal) -> Iterator[str]:
@@ -285,7 +299,7 @@ async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Comm
     backend, adopted = draft.context.backend, {each.key for each in draft.adopted}
     cib, cluster = await backend.configuration(), backend.cluster
     given = (cib, cluster, draft.commands, draft.actions, safeguards, adopted)
-    write = partial(list_writes, clears_at_once=not draft.verdicts, evacuates=draft.evacuates)
+    write = partial(list_writes, evacuates=draft.evacuates)
     return await run_in_thread(write, *given)
 
 

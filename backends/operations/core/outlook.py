@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import at_once, needs_own_batch
+from backends.analysis.moves.batches import needs_own_batch
 from backends.analysis.moves.estimate import (
     AUTO_CONVERGE,
     PARALLEL,
@@ -39,9 +39,14 @@ class Outlook(Struct, frozen=True):
 
 
 def describe_safeguards(
-    cluster: Cluster, safeguards: Safeguards, policy: MigrationPolicy, limit: int | None
+    cluster: Cluster,
+    safeguards: Safeguards,
+    policy: MigrationPolicy,
+    limit: int,
+    independent: Collection[str],
 ) -> Outlook:
-    """Word the safeguards. `limit`: how many may leave a node at once, if not as usual."""
+    """Word the safeguards. `limit`: how many may leave a node at once. `independent`: the VMs that
+    take the next free slot."""
     if not safeguards.vms:
         return Outlook()
     forecasts, exposed = safeguards.forecasts, list_exposed(cluster, safeguards)
@@ -56,7 +61,7 @@ def describe_safeguards(
     blocking = with_on_fail_block(cluster, safeguards.protected)
     alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)} | safeguards.tied
     return Outlook(
-        total_s=estimate_total_s(forecasts, alone, limit or at_once(cluster)),
+        total_s=estimate_total_s(forecasts, alone, limit, independent),
         notes=tuple(notes),
         routine=tuple(routine),
         warnings=tuple(_list_warnings(safeguards, policy, exposed)),

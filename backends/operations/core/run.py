@@ -40,7 +40,7 @@ from backends.model.migration import Estimate
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
-from backends.model.text import with_reason
+from backends.model.text import all_of, with_reason
 from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_checked, require_live, require_newest_data
 from backends.operations.core.libvirt import why_target_is_fenced
@@ -202,7 +202,7 @@ class Run(Sender, frozen=True, kw_only=True):
     async def require_permission(self, commands: Sequence[Command]) -> None:
         """Raises `NotPermitted` with what is missing. Reports it if that cannot be found out."""
         if (unknown := await self.backend.require_permission(commands)) is not None:
-            self.say(Stage.PREPARING, unknown)
+            self.say(Stage.PREPARING, unknown, is_note=True)
 
     def has_sent(self, command: Command) -> bool:
         """Return whether this operator has sent such a command since the entry began."""
@@ -410,7 +410,7 @@ class Run(Sender, frozen=True, kw_only=True):
         if not {*stopped} <= {*self.unchecked}:
             require_checked(losses.not_checked)
         for doubt in losses.not_checked:
-            self.say(Stage.PREPARING, f"not checked: {doubt}")
+            self.say(Stage.PREPARING, f"not checked: {doubt}", is_note=True)
 
     async def require_live(self, actions: Sequence[Action]) -> None:
         """Raises `Refused` if a move or a start among these would lose data, or if a move would
@@ -439,27 +439,35 @@ class Run(Sender, frozen=True, kw_only=True):
         `probed`. Return whether there were any."""
         unprobed = [each for each in safeguards.list_probes(actions) if each not in probed]
         stays = [*earlier_stays(self.cluster, actions)] or unprobed
-        with suppress(Outdated):
-            for vm, node in stays:
-                await self._clear_history(vm, node)
-                probed.add((vm, node))
+        if stays:
+            with suppress(Outdated):
+                await self._refresh_stays([*dict.fromkeys(stays)])
+                probed.update(stays)
         return bool(stays)
 
-    async def _clear_history(self, vm: str, node: str) -> None:
-        """See `commands.clear_node_history`."""
-        command = build.clear_node_history(vm, node)
-
+    async def _refresh_stays(self, stays: Sequence[tuple[str, str]]) -> None:
+        """Clear the history of each VM on its node. See `commands.clear_node_history`."""
+        refreshes = [build.clear_node_history(vm, node) for vm, node in stays]
         while True:
             await self.wait_for_migrations()
-            if predicted := await predict_side_effects(self.backend, [command]):
+            if predicted := await predict_side_effects(self.backend, refreshes):
+                which = all_of(f"{vm} on {node}" for vm, node in stays)
                 effects = " and ".join(map(str, predicted))
-                raise Refused(f"clearing the old history of {vm} on {node} would also {effects}")
+                raise Refused(f"clearing the old history of {which} would also {effects}")
             if has_no_migration(self.cluster):
                 break
-        await self.about(vm)._use_tool(command, Stage.PREPARING)
-        what = f"Pacemaker to clear the history of {vm} on {node}"
-        is_cleared = partial(_is_forgotten, self.backend, node)
-        await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
+        # Sent side by side, they cost Pacemaker one or two transitions instead of one each.
+        sending = (
+            self.about(vm)._use_tool(command, Stage.PREPARING)
+            for (vm, _), command in zip(stays, refreshes, strict=True)
+        )
+        for error in await asyncio.gather(*sending, return_exceptions=True):
+            if error is not None:
+                raise error
+        for vm, node in stays:
+            what = f"Pacemaker to clear the history of {vm} on {node}"
+            is_cleared = partial(_is_forgotten, self.backend, node)
+            await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
 
     # Waiting
 

@@ -202,7 +202,7 @@ async def derive_safeguards(
         permanent=terms.permanent,
         denied=tuple(denied),
         doubt=doubt,
-        may_hold=await _may_send(backend, holds),
+        may_hold=await may_send(backend, holds),
         companions=await choose_turns(backend, companions, denied),
         moved=frozenset(moved),
         forecasts=tuple(forecasts),
@@ -223,11 +223,11 @@ async def choose_turns(
     VMs on which the login may write no record."""
     chosen = [each for each in companions if {*each.vms}.isdisjoint(denied)]
     edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
-    may_serialize = await _may_send(backend, edits)
+    may_serialize = await may_send(backend, edits)
     return tuple(replace(each, take_turns=may_serialize and each in chosen) for each in companions)
 
 
-async def _may_send(backend: Backend, edits: Sequence[Command]) -> bool:
+async def may_send(backend: Backend, edits: Sequence[Command]) -> bool:
     try:
         if edits:
             await backend.require_permission(edits)

@@ -39,11 +39,10 @@ def list_writes(
     safeguards: Safeguards,
     adopted: Collection[tuple[str, str]],
     *,
-    clears_at_once: bool,
     evacuates: str | None = None,
 ) -> tuple[Command, ...]:
     """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
-    `clears_at_once`: one write removes the constraints of several moves. Raises `BadAnswer`."""
+    Raises `BadAnswer`."""
     editor = Editor(cib, replace(new_owner(_RUN, "TIME"), evacuates=evacuates))
     moved = {vm for command in drafted for vm in _list_moved(command)}
     beside = [each for each in actions if each.resource not in moved]
@@ -71,11 +70,11 @@ def list_writes(
     # A VM that a later ban or preference moves gets its safeguards only then.
     placing = (e for e in drafted if not e.edit and e.meaning.verb in _PLACING)
     placed = {vm for each in placing for vm in each.meaning.resources}
-    for step in _group(drafted, clears_at_once=clears_at_once):
+    for step in _group(drafted):
         first = step[0]
         if moving := _list_moved(first):
             exact += write((), [r for r in own() if r.cause != r.resource])
-            exact += write((first, *guard((*moving, *by_itself))))
+            exact += write((*step, *guard((*moving, *by_itself))))
             by_itself = []
         elif cleared := [vm for each in step for vm in _list_cleared(each)]:
             spent = [each for each in own(*cleared) if trips[each.cause] < 2]
@@ -93,14 +92,14 @@ def list_writes(
     return (*exact, *write((), own()))
 
 
-def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:
+def _group(drafted: Sequence[Command]) -> Iterator[list[Command]]:
     def step_of(numbered: tuple[int, Command]) -> int | str:
         number, command = numbered
         if command.edit is not None and command.edit.write:
             return command.edit.write
         if command.edit is not None and command.meaning.verb in OPERATION_CHANGES:
             return "protect"
-        return "clear" if clears_at_once and _list_cleared(command) else number
+        return "clear" if _list_cleared(command) else number
 
     return ([command for _, command in step] for _, step in groupby(enumerate(drafted), step_of))
 

@@ -33,7 +33,7 @@ class QueueControl:
     def __init__(self, backend: Backend, moves: Sequence[Move], limit: int | None) -> None:
         self._backend = backend
         self._has_ended = False
-        self._changed = asyncio.Event()
+        self.changed = asyncio.Event()
         self._aborting: set[str] = set()
         """VMs whose running moves the operator aborts."""
         self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
@@ -64,6 +64,8 @@ class QueueControl:
         """
         running = {item.vm: item for item in self._state.having(ItemState.RUNNING)}
         if vm not in running:
+            if any(item.vm == vm and item.is_sent for item in self._state.ready):
+                self.remove(vm)
             return False
         self._aborting.add(vm)
         self._put(replace(running[vm], text=ABORTING, migration=None))
@@ -153,7 +155,7 @@ class QueueControl:
     def _change(self, state: QueueState) -> None:
         self._state = state
         self._publish()
-        self._changed.set()
+        self.changed.set()
 
     def _publish(self) -> None:
         going = [item for item in self._state.items if item.vm not in self._aborting]

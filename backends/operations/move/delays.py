@@ -69,3 +69,12 @@ async def is_still_busy(backend: Backend, item: QueueItem, busy: GuestBusy) -> b
         return True
     migration = Action(ActionKind.MIGRATE, busy.vm, target=item.move.node)
     return bool(await find_busy(backend, [migration]))
+
+
+async def find_job(backend: Backend, item: QueueItem) -> GuestBusy | None:
+    """Return the job that has made this move fail, if its VM is back in order."""
+    vm = backend.cluster.vm(item.vm)
+    if vm is None or vm.state is not VMState.RUNNING or vm.maintenance or vm.node != item.source:
+        return None
+    migration = Action(ActionKind.MIGRATE, item.vm, target=item.move.node)
+    return (await find_busy(backend, [migration])).get(item.vm)

@@ -12,7 +12,6 @@ from backends.aio.race import cancel
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.queue import ItemState, Move, QueueItem
 from backends.backend import Backend
-from backends.journal.intents import MoveIntent
 from backends.model.errors import (
     GuestBusy,
     MoveRefused,
@@ -22,7 +21,6 @@ from backends.model.errors import (
     WorkflowFailed,
     join_errors,
 )
-from backends.model.plan import Plan
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.run import Run
@@ -38,15 +36,17 @@ from backends.operations.move.control import ABORTED, QueueControl
 from backends.operations.move.delays import (
     ASK_EVERY_S,
     Patience,
+    find_job,
     is_still_busy,
     why_obsolete,
 )
-from backends.operations.move.run import complete_migration
+from backends.operations.move.following import SentMoves
 from backends.operations.move.start import (
+    Entangled,
     make_intent,
     send_moves,
 )
-from backends.operations.move.waves import Advice, has_room, plan_wave
+from backends.operations.move.waves import Advice, Wave, has_room, plan_wave
 from backends.operations.rescue.recovery import blocking_migration
 
 QUIET = "waits until no other migration is running"
@@ -63,10 +63,10 @@ def within(run: Run) -> SafePath:
 class MoveQueue(QueueControl):
     """Carries out moves, and plans each again right before it is sent.
 
-    VMs move at the same time if the limit allows it, if no failure would restart them, and if the
-    scheduler migrates them live together. All others move alone. The next moves begin when all of
-    these have ended, because Pacemaker begins nothing new before. They are planned while the guests
-    of the last ones are being checked, and sent only if those are well.
+    Independent VMs are sent in one write, and Pacemaker begins the next whenever a slot is free.
+    Other VMs share a write only if they can all begin at once, and no failure would restart them.
+    The next write follows when all its moves have ended, because Pacemaker begins nothing new
+    before. It is planned while their guests are being checked, and sent only if those are well.
 
     A failed move stops the queue. One that is refused does not: a busy guest is tried again after
     the others, and any other VM stays where it is.
@@ -92,6 +92,8 @@ class MoveQueue(QueueControl):
         """Why each postponed move waits."""
         self._patience = Patience()
         self._refusals: list[Refused] = []
+        self._as_sent = self._state
+        """The queue at the time of the last write."""
 
     def add(self, moves: Sequence[Move], path: SafePath) -> None:
         """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
@@ -138,12 +140,12 @@ class MoveQueue(QueueControl):
         """Carry out moves until the next one was confirmed separately."""
         try:
             while not self._over:
-                self._changed.clear()
+                self.changed.clear()
                 if not self._state.ready and not self._state.paused:
                     await self._wait_for_postponed(run)
-                elif not (due := self._state.wave()):
-                    await self._changed.wait()
-                elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
+                elif not self._state.wave():
+                    await self.changed.wait()
+                elif wave := self._list_ready(path):
                     self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
                     await self._carry_out(run, wave)
                 else:
@@ -153,6 +155,10 @@ class MoveQueue(QueueControl):
             await cancel(*filter(None, [self._proof]))
         if self._error is not None:
             raise self._error
+
+    def _list_ready(self, path: SafePath) -> list[QueueItem]:
+        """Return the next moves, as far as they were confirmed together."""
+        return [*takewhile(lambda item: self._paths[item.vm] is path, self._state.ready)]
 
     async def _wait_for_postponed(self, run: Run) -> None:
         """Ask once about each postponed move, and rest if none can begin."""
@@ -173,12 +179,24 @@ class MoveQueue(QueueControl):
                 run.about(item.vm).say(Stage.PREPARING, text)
         if not self._over and not self._state.ready:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._changed.wait(), ASK_EVERY_S)
+                await asyncio.wait_for(self.changed.wait(), ASK_EVERY_S)
+
+    def _put_back(self) -> None:
+        """Queue the moves of a write that was not made again."""
+        for item in self._state.having(ItemState.RUNNING):
+            self._put(replace(item, state=ItemState.QUEUED, text=""))
+        self._forget_sending()
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    def _forget_sending(self) -> None:
+        for item in self._state.having(ItemState.QUEUED):
+            if item.is_sent:
+                self.on_recall(item.vm)
 
     def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
         """Put back a wave that was not sent, and postpone or drop the move that was refused."""
-        for item in self._state.having(ItemState.RUNNING):
-            self._put(replace(item, state=ItemState.QUEUED, text=""))
+        self._put_back()
         waiting = [item.vm for item in wave if self._waits(item.vm)]
         if not waiting:
             return
@@ -224,11 +242,10 @@ class MoveQueue(QueueControl):
             if plans is None and wave[0].move.waits_for_room:
                 await run.until(partial(has_room, wave[0]), within_s=MEASURED_WITHIN_S)
             plans = plans or await self._plans(run, wave)
-            if going := [plan for plan in plans if self._waits(*plan.vms)]:
-                async with AsyncExitStack() as check:
-                    await check.enter_async_context(self._check_guests(run, going))
-                    await self._move(run, going)
-                    self._proof = asyncio.create_task(self._prove(check.pop_all()))
+            if plans.turns and not self._is_next(plans.vms):
+                self._put_back()  # The operator has changed the queue meanwhile.
+            elif going := [plan for plan in plans.plans if self._waits(*plan.vms)]:
+                await self._move(run, replace(plans, plans=going))
         except Refused as error:
             self._set_aside(wave, error)
         except VmferryError as error:
@@ -236,8 +253,13 @@ class MoveQueue(QueueControl):
                 self._fail_check(error)
             for item in running:
                 self._fail(item.vm, error)
+            self._forget_sending()
 
-    async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> list[Plan] | None:
+    def _is_next(self, vms: Sequence[str]) -> bool:
+        ahead = self._state.having(ItemState.RUNNING) + self._state.ready
+        return {item.vm for item in ahead[: len(vms)]} == {*vms} and not self._is_held_up
+
+    async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> Wave | None:
         """Returns when the proof has ended. `None` unless there are plans for the present state."""
         plans = None
         if self._proof is not None and not self._proof.done() and has_no_migration(run.cluster):
@@ -245,7 +267,9 @@ class MoveQueue(QueueControl):
                 plans = await self._plans(run, wave)
         await self._wait_for_proof()
         version = run.cluster.version
-        return plans if plans and all(each.verdict.version == version for each in plans) else None
+        if plans is None or any(each.verdict.version != version for each in plans.plans):
+            return None
+        return plans if plans.plans else None
 
     async def _prove(self, check: AsyncExitStack) -> None:
         try:
@@ -261,35 +285,58 @@ class MoveQueue(QueueControl):
         self._error = self._error or error
         self._halt("the check of the guests has failed")
 
-    def _check_guests(self, run: Run, plans: Sequence[Plan]) -> AbstractAsyncContextManager[None]:
-        """The closing check between two waves. After the last, it is that of the operation."""
-        if len(plans) == len(self._state.having(ItemState.RUNNING, ItemState.QUEUED)):
-            return nullcontext()
+    async def _move(self, run: Run, wave: Wave) -> None:
+        """Carry out one write, and begin the check of its guests. After the last write, that is the
+        closing check of the operation."""
+        ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
+        if len(wave.plans) == len(ahead) and not wave.turns:
+            await self._send_and_follow(run, wave)
+            return
         consented = [vm for item in self._state.items for vm in item.move.reboots]
-        actions = [action for plan in plans for action in plan.verdict.actions]
+        actions = [action for plan in wave.plans for action in plan.verdict.actions]
         moved = [item.vm for item in self._state.having(ItemState.DONE)]
-        return ClosingCheck(run, consented, actions, is_interim=True, moved=moved).watching()
+        check = ClosingCheck(run, consented, actions, is_interim=True, moved=moved)
+        async with AsyncExitStack() as stack:
+            await stack.enter_async_context(check.watching())
+            await self._send_and_follow(run, wave)
+            if wave.turns and self._over:
+                check.waive()
+            self._proof = asyncio.create_task(self._prove(stack.pop_all()))
 
-    async def _move(self, run: Run, plans: Sequence[Plan]) -> None:
-        items = [self._state.item(*plan.vms) for plan in plans]
+    async def _send_and_follow(self, run: Run, wave: Wave) -> None:
+        if not all(map(self._waits, wave.vms)):
+            self._put_back()
+            return
+        items = [self._state.item(vm) for vm in wave.vms]
         intents = [
             make_intent(require_vm(run.cluster, item.vm), plan, item, run.bans)
-            for item, plan in zip(items, plans, strict=True)
+            for item, plan in zip(items, wave.plans, strict=True)
         ]
         with ExitStack() as entries:
             parts = [entries.enter_context(run.begin(intent)) for intent in intents]
+            self._as_sent = self._state
             for item in items:
-                self._put(replace(item, state=ItemState.RUNNING, began_at=run.cluster.taken_at))
+                if item.vm in wave.turns:
+                    self._put(replace(item, state=ItemState.QUEUED, is_sent=True))
+                else:
+                    self.on_begin(item.vm)
+            sent = SentMoves(self, [*zip(parts, intents, strict=True)], wave.turns)
             all_of_them = replace(run, entries=tuple(part.entry for part in parts))
-            try:
-                await send_moves(all_of_them, plans, permanent=items[0].move.permanent)
-            except (Refused, Unknown):
-                if len(due := [*filter(self._is_due, items)]) == len(items):
-                    raise
-                for item in due:  # somebody was faster with one of the others
-                    self._put(replace(item, state=ItemState.QUEUED))
-                return
-            await asyncio.gather(*map(self._follow, parts, intents))
+            async with sent.recalling_if_cancelled():
+                if await self._send(all_of_them, wave, items):
+                    await sent.follow()
+
+    async def _send(self, run: Run, wave: Wave, items: Sequence[QueueItem]) -> bool:
+        """Return `False` if somebody was faster, and the moves have to be planned again."""
+        try:
+            await send_moves(run, wave.plans, wave.turns, permanent=items[0].move.permanent)
+        except (Refused, Unknown) as error:
+            due = [*filter(self._is_due, items)]
+            if len(due) == len(items) and not isinstance(error, Entangled):
+                raise
+            self._put_back()
+            return False
+        return True
 
     async def _wait_for_companions(self, run: Run) -> bool:
         """Let the VMs that had to move along be rescued, and return whether any was. Stop the queue
@@ -304,17 +351,43 @@ class MoveQueue(QueueControl):
             self._halt("a migration failed")
         return had_rescue
 
-    async def _follow(self, run: Run, intent: MoveIntent) -> None:
-        try:
-            await complete_migration(run.allowing(intent.confirmed), intent)
-        except VmferryError as error:
-            self._fail(intent.vm, error)
-        else:
-            self._end(intent.vm, ItemState.DONE, "")
+    # For `SentMoves`
 
-    async def _plans(self, run: Run, wave: Sequence[QueueItem]) -> list[Plan]:
-        queued = [item.vm for item in self._state.items]
-        return await plan_wave(run, wave, queued, self._is_due, self._advised)
+    def still_wants(self, waiting: Sequence[str]) -> bool:
+        if self._is_held_up or self._state.limit != self._as_sent.limit:
+            return False
+        return [item.vm for item in self._state.ready[: len(waiting)]] == [*waiting]
+
+    def on_begin(self, vm: str) -> None:
+        if all(item.vm != vm for item in self._state.items):  # It was removed too late.
+            self._change(replace(self._state, items=(*self._state.items, self._as_sent.item(vm))))
+        now = self._backend.cluster.taken_at
+        self._put(replace(self._state.item(vm), state=ItemState.RUNNING, began_at=now))
+
+    def on_arrival(self, vm: str) -> None:
+        self._end(vm, ItemState.DONE, "")
+
+    def on_recall(self, vm: str) -> None:
+        if self._waits(vm):
+            self._put(replace(self._state.item(vm), is_sent=False))
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    async def on_failure(self, vm: str, error: VmferryError) -> None:
+        if all(item.vm != vm for item in self._state.items):
+            self.on_begin(vm)
+        item = self._state.item(vm)
+        # A backup may have begun while it waited. Before its write that would only have delayed it.
+        busy = await find_job(self._backend, item) if item.is_sent else None
+        if busy is None or self._state.stopped is not None:
+            self._fail(vm, error)
+            return
+        self._busy[vm] = busy
+        self._put(replace(self._as_sent.item(vm), is_postponed=True, text=busy.what))
+        self._report(note(vm, f"{busy.what}; the others go first"))
+
+    async def _plans(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
+        return await plan_wave(run, wave, self._state, self._is_due, self._advised)
 
     def _is_due(self, item: QueueItem) -> bool:
         """Return whether the move still applies. If not, skip it."""

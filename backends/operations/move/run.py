@@ -6,8 +6,11 @@ go through the `Writer`. Constraints are not changed while a migration is runnin
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+
+from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_own, removed_by_move
@@ -25,7 +28,8 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, WorkflowFailed, join_errors
 from backends.model.plan import ActionKind, Command
 from backends.model.record import Record
-from backends.operations.core.outcome import Claim
+from backends.model.replace import replace
+from backends.operations.core.outcome import Claim, Outcome
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
@@ -40,6 +44,30 @@ IDLE_S = 60.0
 _NOT_MOVED = (MoveOutcome.FAILED, MoveOutcome.CALLED_OFF, MoveOutcome.IGNORED)
 
 
+class EndedMove(Struct, frozen=True):
+    """A move whose migration is over. Its constraint may still be set."""
+
+    run: Run
+    intent: MoveIntent
+    outcome: Outcome
+    before: Cluster
+    """The state when the move had been sent."""
+    vm: VM
+    """The VM at the end of the migration."""
+
+    @property
+    def is_as_planned(self) -> bool:
+        """Whether the VM has arrived live, and needed no rescue."""
+        has_moved = self.outcome.end is MoveOutcome.MOVED and self.vm.node == self.intent.target
+        return has_moved and self.outcome.failure is None and not self.intent.reboot
+
+    def without_blame(self) -> EndedMove:
+        """Return it for a guard that the operation itself has caused, and no colleague."""
+        if self.outcome.end is not MoveOutcome.DISTURBED:
+            return self
+        return replace(self, outcome=replace(self.outcome, end=MoveOutcome.ENDANGERED))
+
+
 async def complete_migration(run: Run, intent: MoveIntent) -> None:
     """Follow a move that was sent, verify its result, remove its constraint, and close its journal
     entry.
@@ -47,9 +75,28 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
     The removal may stop the guests that `run` allows. A later run stops none, since whoever
     confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
     """
-    entry, target, before = run.entry, intent.target, run.cluster
-    outcome = await run.supervisor.follow(run, _make_claim(run, intent))
-    end, vm = outcome.end, require_vm(run.cluster, intent.vm)
+    ended = await follow_move(run, intent)
+    await finish_move(ended)
+    announce_arrival(ended)
+
+
+async def follow_move(
+    run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool] = lambda _: False
+) -> EndedMove:
+    """Wait for the end of a move. It has none while it `is_waiting`. Raises `WorkflowFailed`."""
+    before = run.cluster
+    outcome = await run.supervisor.follow(run, _make_claim(run, intent, is_waiting))
+    vm = require_vm(run.cluster, intent.vm)
+    if outcome.end not in (*GUARDED, MoveOutcome.BLOCKED):
+        run.say(Stage.PROVING, f"{standing_text(vm)}: {outcome.end.value}", is_detail=True)
+    return EndedMove(run, intent, outcome, before, vm)
+
+
+async def finish_move(ended: EndedMove) -> None:
+    """Remove the constraint, and close the entry. Raises `WorkflowFailed` unless the move has
+    ended as it was confirmed."""
+    run, intent, outcome, before = ended.run, ended.intent, ended.outcome, ended.before
+    entry, target, end, vm = run.entry, intent.target, outcome.end, ended.vm
     if end is MoveOutcome.IGNORED and run.cluster.migration(vm.id) is not None:
         what = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}"
         raise WorkflowFailed(what, fix=_why_idle(vm, target))
@@ -64,12 +111,11 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
         if outcome.failure is not None and blocking_migration(vm) is None:
             entry.close(MoveOutcome.FAILED.value, End.NOT_MOVED)
         raise outcome.failure or failed_move(before, run.cluster, intent, end)
-    run.say(Stage.PROVING, f"{standing_text(vm)}: {end.value}")
     expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
     closed = End.NOT_MOVED if end in _NOT_MOVED else End.DONE
     errors, ahead = [*filter(None, [outcome.failure])], _list_failed_ahead(run, run.cluster, vm)
     try:
-        await _clear(run, intent, has_failed=end is not expected)
+        await clear_moves(run, [intent], has_failed=end is not expected)
     except Refused as error:
         entry.close(f"{end.value}; its constraint stays", closed)
         now = standing_text(require_vm(run.cluster, intent.vm))
@@ -81,13 +127,21 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
         errors.append(failed_move(before, run.cluster, intent, end, ahead))
     if errors:
         raise join_errors(errors)
+
+
+def announce_arrival(ended: EndedMove) -> None:
+    intent, result = ended.intent, ended.outcome.result
+    if ended.outcome.end in GUARDED:
+        return  # The guard has said where the VM is.
     how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
-    text = str(outcome.result or f"{vm.id} is on {target} ({how})")
-    run.say(Stage.DONE, text, result=outcome.result, node=target)
+    text = str(result or f"{intent.vm} is on {intent.target} ({how})")
+    ended.run.say(Stage.DONE, text, result=result, node=intent.target)
 
 
-def _make_claim(run: Run, intent: MoveIntent) -> Claim:
+def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool]) -> Claim:
     def judge(cluster: Cluster, vm: VM, quiet_s: float) -> MoveOutcome:
+        if is_waiting(cluster):
+            return MoveOutcome.UNDERWAY
         end = judge_move(cluster, vm, intent.target, intent.calls, quiet_s)
         if end is not MoveOutcome.UNDERWAY:
             return end
@@ -108,24 +162,31 @@ def _make_claim(run: Run, intent: MoveIntent) -> Claim:
     )
 
 
-async def _clear(run: Run, intent: MoveIntent, *, has_failed: bool) -> None:
-    """Remove the constraint, the holds and the protection in one write. If the constraint is to
-    stay, only the holds end now. Raises `Refused`."""
+async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
+    """Remove the constraints, the holds and the protection in one write. If a constraint is to
+    stay, only the holds of its move end now. Raises `Refused`."""
+    names = {each.vm for each in moves}
+    kept = {each.vm for each in moves if each.keep}
+    # The first releases did not record which constraints a move may remove.
+    is_old = any(entry.intent.run is None for entry in run.entries)
 
     def list_edits(cluster: Cluster) -> list[Command]:
-        vm = require_vm(cluster, intent.vm)
-        earlier = intent.removed if run.entry.intent.run else removed_by_move(vm, intent.target)
-        return [] if intent.keep else clearing_own(vm, intent.target, earlier)
+        edits = []
+        for move in moves:
+            vm = cluster.vm(move.vm)
+            if vm is not None and not move.keep:
+                earlier = removed_by_move(vm, move.target) if is_old else move.removed
+                edits += clearing_own(vm, move.target, earlier)
+        return edits
 
     def list_spent(_: Cluster) -> list[Record]:
-        own = (record for record in run.records if record.cause == intent.vm)
-        return [record for record in own if not intent.keep or record.resource != intent.vm]
+        return [each for each in run.records if each.cause in names and each.resource not in kept]
 
     async def require_to_stay() -> None:
         """Refuse another migration after a failed one: it may restart the guest again."""
         edits = list_edits(run.cluster) if has_failed else []
         for action in await predict_side_effects(run.backend, edits) if edits else ():
-            if action.resource == intent.vm and action.kind is ActionKind.MIGRATE:
+            if action.resource in names and action.kind is ActionKind.MIGRATE:
                 what = f"without it Pacemaker would {action}, and a migration has just failed"
                 raise Refused(what)
 
@@ -134,7 +195,7 @@ async def _clear(run: Run, intent: MoveIntent, *, has_failed: bool) -> None:
     clear = partial(
         run.change, list_edits, Stage.CLEARING, check=require_to_stay, taken_back=list_spent
     )
-    if intent.vm in run.safeguards.tied:  # a companion may have to be rescued first
+    if names & run.safeguards.tied:  # a companion may have to be rescued first
         await run.wait_for_migrations(Stage.CLEARING)
         await run.supervisor.wait_for_rescues()
         with suppress(Refused):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
+from itertools import chain
 
-from backends.analysis.constraints import clear_command, removable
+from backends.analysis.constraints import clear_command, left_over, removable
 from backends.analysis.moves.queue import QueueItem
+from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
 from backends.journal.format import End
@@ -14,9 +16,10 @@ from backends.journal.intents import MoveIntent
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import MoveRefused, Refused, VmferryError
-from backends.model.plan import ActionKind, Command, Plan, Verdict, VerdictKind
+from backends.model.plan import ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
+from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.facts import find_busy
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
@@ -41,9 +44,11 @@ def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> M
     )
 
 
-async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> None:
+async def send_moves(
+    run: Run, plans: Sequence[Plan], turns: Mapping[str, str], *, permanent: bool
+) -> None:
     """Send these moves in one write, once no other migration is running. `run`: with an entry for
-    each. `permanent`: their constraints stay after the operation.
+    each. `turns`: see `Wave`. `permanent`: their constraints stay after the operation.
 
     Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
     """
@@ -69,7 +74,11 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, permanent: bool) -> Non
         await run.require_permission([command for each in needed for command in each])
         await _require_idle_companions(run.backend, verdicts)
         check = partial(_require_no_worse, run.backend, plans)
-        await run.change(commands.moves(targets, keep=permanent), Stage.MOVING, check=check)
+        edits = [commands.moves(targets, keep=permanent)]
+        if turns:
+            edits.append(commands.take_turns(turns))
+            check = partial(_require_independent, run.backend, plans)
+        await run.change(lambda _: edits, Stage.MOVING, check=check)
     except VmferryError as error:
         may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
         if isinstance(error, Refused) or not may_have_arrived:
@@ -90,6 +99,50 @@ async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]
 def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
     history = [commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
     return (*history, commands.move(vm.id, node), clear_command(vm, node))
+
+
+async def plan_together(
+    backend: Backend, places: Mapping[str, str], *, keep: bool
+) -> list[Plan] | None:
+    """Plan these moves with one question to the scheduler. Return `None` unless each VM migrates
+    live and stays, and nothing else moves. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    vms = [*filter(None, map(cluster.vm, places))]
+    if len(vms) < len(places) or any(refusal(cluster, (vm.id,), places[vm.id]) for vm in vms):
+        return None
+    steps = [[commands.moves(places)]]
+    if not keep:
+        steps.append([clear_command(vm, places[vm.id]) for vm in vms])
+    fence_devices = {each.id for each in cluster.resources if each.is_fence_device}
+    plans = {}
+    for action in chain.from_iterable(await backend.simulate_states(steps)):
+        name = action.resource
+        if name in fence_devices:
+            continue
+        if action.kind is not ActionKind.MIGRATE or action.target != places.get(name, ""):
+            return None
+        prediction = Prediction((action,), (), cluster.version)
+        verdict = assess_move(cluster, (name,), places[name], prediction)
+        plans[name] = make_plan(cluster, verdict, keep=keep)
+    if len(plans) < len(places) or any(plan.verdict.lifted for plan in plans.values()):
+        return None
+    return [plans[vm] for vm in places]
+
+
+class Entangled(Refused):
+    """Moves that were planned for one write are no longer independent, and need a new plan."""
+
+
+async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
+    """Plan again if the cluster has changed. Raises `Entangled`."""
+    if all(plan.verdict.version == backend.cluster.version for plan in plans):
+        return
+    places = {vm: plan.node for plan in plans for vm in plan.vms}
+    dependents = await find_dependents(backend, [*places])
+    has_constraint = any(left_over(require_vm(backend.cluster, vm)) for vm in places)
+    is_free = not has_constraint and not any(dependents.values())
+    if not is_free or await plan_together(backend, places, keep=plans[0].keep) is None:
+        raise Entangled(f"{all_of(places)} can no longer be moved in one write")
 
 
 async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
-from backends.analysis.moves.batches import needs_own_batch
+from msgspec import Struct
+
+from backends.analysis.moves.batches import batches, needs_own_batch
 from backends.analysis.moves.capacity import Capacity
-from backends.analysis.moves.queue import QueueItem
+from backends.analysis.moves.queue import QueueItem, QueueState
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import (
@@ -15,6 +17,7 @@ from backends.model.errors import (
 )
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
+from backends.operations.core.pacing import find_pacing
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards, derive_safeguards
 from backends.operations.core.steps import (
@@ -22,9 +25,11 @@ from backends.operations.core.steps import (
 )
 from backends.operations.move.delays import (
     find_restart,
+    why_obsolete,
 )
 from backends.operations.move.start import (
     can_run_together,
+    plan_together,
     require_no_new_ban,
 )
 
@@ -32,19 +37,79 @@ Advice = Callable[[Verdict], Verdict]
 """Adjusts a verdict to the doctor's findings."""
 
 
+class Wave(Struct, frozen=True):
+    plans: Sequence[Plan]
+    """One for each VM."""
+    turns: Mapping[str, str] = {}
+    """The VMs that do not begin at once, each with the VM for which it waits."""
+
+    @property
+    def vms(self) -> list[str]:
+        return [vm for plan in self.plans for vm in plan.vms]
+
+
 async def plan_wave(
     run: Run,
     items: Sequence[QueueItem],
-    queued: Sequence[str],
+    queue: QueueState,
+    is_due: Callable[[QueueItem], bool],
+    advised: Advice | None,
+) -> Wave:
+    """Plan the next write, from the first of these moves on. Raises the reason if the first cannot
+    begin."""
+    if len(items) == 1:
+        return Wave(await _plan_batch(run, items, Safeguards(), is_due, advised))
+    queued = [item.vm for item in queue.items]
+    expected = await derive_safeguards(run.backend, run.terms, run.forecasts, queued)
+    if wave := await _plan_independent(run, items, expected, queue.limit, advised):
+        return wave
+    batch = next(batches({item.vm: item.trip for item in items}, (), queue.limit))
+    return Wave(await _plan_batch(run, items[: len(batch)], expected, is_due, advised))
+
+
+async def _plan_independent(
+    run: Run, items: Sequence[QueueItem], expected: Safeguards, limit: int, advised: Advice | None
+) -> Wave | None:
+    """Plan more moves than can begin at once. Return `None` unless that is safe for all of them:
+    whatever is wrong with one is reported in its turn."""
+    keep = items[0].move.keep
+    unfit = [
+        item.vm
+        for item in items
+        if item.move.waits_for_room
+        or item.move.keep != keep
+        or why_obsolete(run.cluster, item)
+        or find_restart(run.cluster, item.vm)
+    ]
+    pacing = (await find_pacing(run.backend, expected, limit)).without(unfit)
+    trips = {item.vm: item.trip for item in items}
+    protected = expected.apply_to(run.cluster)
+    alone = {vm.id for vm in protected.vms if needs_own_batch(vm)} | expected.tied | {*unfit}
+    grouped = batches(trips, alone, limit)
+    vms, turns = pacing.join({vm: trips[vm] for vm in batch} for batch in grouped)
+    if not vms:
+        return None
+    plans = await plan_together(run.backend, {vm: trips[vm][1] for vm in vms}, keep=keep)
+    if plans is None:
+        return None
+    try:
+        plans = [_judge(plan, item, advised) for plan, item in zip(plans, items, strict=False)]
+    except MoveRefused:
+        return None
+    if any(plan.reboots or plan.verdict.expected_failures for plan in plans):
+        return None
+    return Wave(plans, turns)
+
+
+async def _plan_batch(
+    run: Run,
+    items: Sequence[QueueItem],
+    expected: Safeguards,
     is_due: Callable[[QueueItem], bool],
     advised: Advice | None,
 ) -> list[Plan]:
-    """Return the plans of the moves that begin now, from the first on. Raises the reason if the
-    first cannot begin. `queued`: all VMs of the queue."""
+    """Plan moves that all begin at once. Only protected VMs without companions share a write."""
     plans: list[Plan] = []
-    expected = Safeguards()
-    if len(items) > 1:  # Only protected VMs without companions share a write.
-        expected = await derive_safeguards(run.backend, run.terms, run.forecasts, queued)
     for item in items:
         try:
             if not is_due(item):
@@ -73,6 +138,11 @@ async def _plan_move(backend: Backend, item: QueueItem, advised: Advice | None) 
     if restart := find_restart(backend.cluster, item.vm):
         raise restart
     plan = await backend.plan([item.vm], item.move.node, keep=item.move.keep)
+    return _judge(plan, item, advised)
+
+
+def _judge(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
+    """Add the doctor's findings. Raises `MoveRefused` if that is worse than what was confirmed."""
     verdict = advised(plan.verdict) if advised else plan.verdict
     is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
     # The job may have ended since the doctor's report. The write asks again.

@@ -107,7 +107,7 @@ class StandingTransitions:
     def find(self, cluster: Cluster) -> set[str]:
         """Return the VMs for which nothing that aborts a transition has changed since before their
         `migrate_to` began. Call it with each new state."""
-        inputs = _read_inputs(cluster)
+        inputs = read_transition_inputs(cluster)
         vms = ((cluster.vm(each.vm), each.source) for each in cluster.migrations)
         running = {vm.id for vm, source in vms if vm is not None and _asked(vm, source)}
         is_unchanged = inputs is not None and inputs == self._inputs
@@ -121,7 +121,7 @@ class StandingTransitions:
         return self._standing
 
 
-def _read_inputs(cluster: Cluster) -> object:
+def read_transition_inputs(cluster: Cluster) -> object:
     """Return all whose change aborts a transition; `None` if that is not known."""
     if cluster.version is None or cluster.status_digest is None:
         return None

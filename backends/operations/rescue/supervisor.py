@@ -20,7 +20,7 @@ from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster, Phase
+from backends.model.cluster import VM, Cluster, Phase, VMState
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.replace import replace
@@ -254,7 +254,8 @@ class Supervisor:
                 await work
             except VmferryError as error:
                 text = f"{pilot.vm}: {error.text}"
-                self._report_news(pilot, step, Progress(pilot.vm, Stage.FOLLOWING, text))
+                failure = Progress(pilot.vm, Stage.FOLLOWING, text, is_note=True)
+                self._report_news(pilot, step, failure)
             del self._workers[task]
             self._rests_until[pilot.vm, step] = time.monotonic() + _RESTS_S.get(step, 0)
             self._decide()
@@ -312,7 +313,8 @@ def _describe(cluster: Cluster, vm: VM, target: str | None, ahead: Collection[st
         text = f"{vm.id} waits for {copies[0].vm}: {progress_text(copies[0])}"
         return Progress(copies[0].vm, Stage.FOLLOWING, text, copies[0])
     elif migration is None:
-        text = standing_text(vm)
+        is_at_rest = vm.state is VMState.RUNNING
+        return Progress(vm.id, Stage.FOLLOWING, standing_text(vm), is_detail=is_at_rest)
     else:
         trip = f"{migration.source} → {migration.target or target}"
         text = f"{vm.id} {trip}: {progress_text(migration)}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import nullcontext
+from itertools import groupby
 
 import pytest
 
@@ -54,6 +55,18 @@ def most_at_once(seen: Sequence[QueueState]) -> int:
     return max(len(state.having(ItemState.RUNNING)) for state in seen)
 
 
+async def run_and_list_copies(backend: SimulatedBackend, queue: MoveQueue) -> list[set[str]]:
+    """Return the VMs that were being copied at each report, if any."""
+    for vm in SEVERAL:  # Otherwise a copy may fit between two states.
+        guest = backend.world.guest(vm)
+        guest.migration_speed_bytes_per_s = guest.memory_bytes / 40
+        guest.dirty_rate_bytes_per_s = 0
+    states = []
+    await queue.run(lambda _: states.append(backend.cluster))
+    copies = ({m.vm for m in each.migrations if m.phase is Phase.COPYING} for each in states)
+    return [*filter(None, copies)]
+
+
 async def watched(queue: MoveQueue) -> list[QueueState]:
     return [state async for state in queue.states.read()]
 
@@ -64,13 +77,10 @@ async def test_queue_runs_moves_in_order_up_to_its_limit_and_cleans_up(
     """Two are told in one write: told one by one, Pacemaker would begin the second later."""
     before = boots(backend)
     queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
-    watching = asyncio.create_task(watched(queue))
-    reports = await carry_out(queue.run)
-    seen = await watching
-    done = [r.vm for r in reports if r.stage is Stage.DONE]
-    assert (sorted(done[:2]), done[2:]) == (sorted(SEVERAL[:2]), ["dns1"])
+    copies = await run_and_list_copies(backend, queue)
+    assert copies[0] == {*SEVERAL[:2]}
     assert {place(backend, vm) for vm in SEVERAL} == {"bravo"}
-    assert most_at_once(seen) == 2
+    assert max(map(len, copies)) == 2
     assert set(states(queue).values()) == {ItemState.DONE}
     assert queue.state.finished and queue.state.eta_s == 0
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
@@ -102,17 +112,14 @@ async def test_queue_runs_moves_one_by_one_on_request(
     queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
     assert queue.state.limit == backend.cluster.migration_limit == 2
     queue.set_limit(1)
-    watching = asyncio.create_task(watched(queue))
-    reports = await carry_out(queue.run)
-    assert [r.vm for r in reports if r.stage is Stage.DONE] == list(SEVERAL)
-    assert most_at_once(await watching) == 1
+    copies = await run_and_list_copies(backend, queue)
+    assert [each for each, _ in groupby(copies)] == [{vm} for vm in SEVERAL]
 
 
 async def test_next_move_is_not_sent_if_verifying_the_previous_fails(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
-    queue.set_limit(1)
+    queue = await to_bravo(backend, journal, *SEVERAL)
     planned, plan = [], backend.plan
 
     async def note_plan(vms, *more, **options):

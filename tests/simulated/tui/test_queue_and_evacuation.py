@@ -97,6 +97,23 @@ async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_ope
         assert not left_behind(operator)
 
 
+async def test_quitting_calls_off_the_moves_that_wait_for_a_slot(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    state = backend.world.state
+    for vm in FOUR:
+        backend.world.guest(vm).migration_speed_bytes_per_s = 20 << 20
+    idle(backend)
+    async with at_the_app(backend, journal, size=(120, 80)) as operator:
+        await drop_together(operator, FOUR, "bravo")
+        await confirm(operator)
+        await operator.until(lambda: len(backend.cluster.migrations) == 4, "all four are sent")
+        running = {item.vm for item in operator.controller.queue.state.having(ItemState.RUNNING)}
+    assert len(running) == 2
+    assert {each.vm for each in state.constraints} & {*FOUR} == running
+    assert not any(guest.maintenance for guest in state.guests.values())
+
+
 async def test_an_evacuation_can_protect_the_guests_in_the_same_confirmation(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
