@@ -85,7 +85,9 @@ class SentMoves:
                 with suppress(VmferryError, TimeoutError):
                     async with asyncio.timeout(RECALLED_WITHIN_S):
                         await (self._recalling or self._recall())
-                        await asyncio.gather(*filter(None, map(self._followers.get, self._held)))
+                        begun = [vm for vm in self._held if vm not in self._recalled]
+                        run = self._join_runs(begun).allowing(())
+                        await recall.release_begun(run, [self._moves[vm] for vm in begun])
             raise
         finally:
             await cancel(*filter(None, [self._recalling]), *self._followers.values())
@@ -98,6 +100,8 @@ class SentMoves:
         if self._waiting:
             self._recalling = asyncio.create_task(self._recall())
             await asyncio.shield(self._recalling)
+            # Following a VM that is still held finishes its guard.
+            self._start_following(sorted(self._moves.keys() - self._followers - {*self._recalled}))
         await asyncio.gather(*self._followers.values())
         await self._clear()
 
@@ -196,8 +200,7 @@ class SentMoves:
         return not any(vm.maintenance or vm.failed or vm.state is VMState.BLOCKED for vm in begun)
 
     async def _recall(self) -> None:
-        """Give the waiting moves back to the queue. Any that stays held is followed again, which
-        finishes its guard."""
+        """Give the waiting moves back to the queue. Any that has begun meanwhile stays held."""
         await self._run.backend.wait_for_answer()
         await self._run.backend.catch_up()
         self._note_begun(self._run.cluster)
@@ -208,7 +211,6 @@ class SentMoves:
             await self._withdraw(self._held)
         self._note_begun(self._run.cluster)
         self._recalled, self._waiting = self._waiting, []
-        self._start_following(vm for vm in names if vm not in self._recalled)
         for vm in self._recalled:
             self._queue.on_recall(vm)
             if vm in self._held:

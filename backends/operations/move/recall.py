@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from backends.analysis.constraints import clearing_own
 from backends.analysis.hosts import why_no_libvirt
@@ -117,3 +118,14 @@ async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
         return await run.require_release(list_holds(), edits=list_clearing())
 
     await run.after_copy(list_edits, Stage.RELEASING, check=require_harmless)
+
+
+async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
+    """End the holds of copies that have begun, and let them arrive. This is for an operation that
+    cannot stay for a guard. Raises like `release_waiting`."""
+    names = {each.vm for each in moves}
+    holds = list_held(record for record in run.records if record.resource in names)
+    if holds:
+        ends = [hold.end for hold in holds]
+        require_harmless = partial(run.require_release, holds)
+        await run.after_copy(lambda _: ends, Stage.RELEASING, check=require_harmless)

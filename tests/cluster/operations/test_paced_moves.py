@@ -11,7 +11,7 @@ import pytest
 
 from lab import Lab
 from lab.cib import VM
-from support.engine.aftermath import Aftermath
+from support.engine.aftermath import Aftermath, in_maintenance
 from support.engine.copies import epoch, preferred, rest
 from support.engine.operator import DONE, FAILED, Operator
 from support.engine.tally import Cause
@@ -118,7 +118,10 @@ def test_a_colleague_can_abort_a_copy(site, evacuating, tmp_path):
 
 def test_no_copy_begins_after_ctrl_c(site, evacuating):
     with evacuating(2) as (operator, running):
+        # The second small copy is about to begin, and may be faster than the recall.
+        running.until(lambda: list_copies(site) == {LARGE}, "the end of a small copy")
         running.interrupt(signal.SIGINT)
+        assert not in_maintenance(site)
         staying = {vm for vm in SMALL if preferred(site, vm) is None}
         hurry(site)
         rest(site)

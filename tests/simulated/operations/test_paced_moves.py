@@ -124,8 +124,7 @@ async def test_a_failed_copy_calls_the_rest_off(backend, journal):
     assert list_arrived(backend, vms) == vms[:1]
 
 
-async def test_a_copy_that_begins_during_the_recall_is_guarded(backend, journal, monkeypatch):
-    vms, queue, running = await begin(backend, journal)
+def delay_recall(backend, vms, monkeypatch) -> None:
     hold = recall.hold_waiting
 
     async def hold_late(*arguments):
@@ -133,6 +132,22 @@ async def test_a_copy_that_begins_during_the_recall_is_guarded(backend, journal,
         await hold(*arguments)
 
     monkeypatch.setattr(recall, "hold_waiting", hold_late)
+
+
+async def test_a_copy_that_outruns_ctrl_c_is_not_left_in_maintenance(backend, journal, monkeypatch):
+    vms, _, running = await begin(backend, journal)
+    delay_recall(backend, vms, monkeypatch)
+    running.cancel()
+    await asyncio.wait([running])
+    assert not any(vm.maintenance for vm in backend.cluster.vms)
+    await until(lambda: not backend.cluster.migrations, "all copies have ended")
+    assert len(list_arrived(backend, vms)) == 3
+    await next_start(backend, journal)
+
+
+async def test_a_copy_that_begins_during_the_recall_is_guarded(backend, journal, monkeypatch):
+    vms, queue, running = await begin(backend, journal)
+    delay_recall(backend, vms, monkeypatch)
     queue.stop()
     await running
     done = [item.vm for item in queue.state.having(ItemState.DONE)]
