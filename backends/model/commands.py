@@ -127,6 +127,18 @@ def clear_node_history(vm: str, node: str) -> Command:
     )
 
 
+def delete_histories(vms: Sequence[str], node: str) -> Command:
+    """Like `clear_node_history`, for several VMs that have left the node without a failure.
+    Pacemaker probes whatever has no history."""
+    names = " or ".join(f"@id='{vm}'" for vm in vms)
+    path = f"/cib/status/node_state[@uname='{node}']/lrm/lrm_resources/lrm_resource[{names}]"
+    return Command(
+        ("cibadmin", "--delete-all", "--force", "--xpath", path),
+        f"clear the operation history of {', '.join(vms)} on {node}",
+        meaning=Meaning(Verb.REFRESH, tuple(vms), node),
+    )
+
+
 def clear(vm: str) -> Command:
     """Remove every `cli-prefer-*` and `cli-ban-*` constraint of the VM."""
     return Command(

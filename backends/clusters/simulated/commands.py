@@ -379,7 +379,17 @@ def _true(_state: State, _words: list[str], _node: str | None) -> CommandResult:
     return CommandResult(OK)
 
 
+def _delete_histories(state: State, path: str) -> CommandResult:
+    if not (node := re.match(r"/cib/status/node_state\[@uname='([^']*)'", path)):
+        return _no(USAGE, "cibadmin: only histories can be deleted by a path here")
+    for vm in re.findall(r"@id='([^']*)'", path):
+        _crm_resource(state, ["--refresh", "--resource", vm, "--node", node[1], "--force"], None)
+    return CommandResult(OK)
+
+
 def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResult:
+    if "--delete-all" in words:
+        return _delete_histories(state, words[-1])
     options = _options(words, _CIBADMIN_OPTIONS)
     acts = options.keys() & {"modify", "patch", "delete", "create", "replace"}
     if len(acts) != 1 or "xml-text" not in options:

@@ -12,10 +12,12 @@ from itertools import takewhile
 from msgspec import Struct
 
 from backends.analysis.moves.batches import Trip, needs_own_batch
+from backends.analysis.moves.histories import list_deletions
 from backends.analysis.moves.lanes import fill_lanes, find_turns
 from backends.backend import Backend
 from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.effects import probed_by
 from backends.model.meaning import Verb
 from backends.model.plan import Command
 from backends.operations.core.safeguards import Safeguards, may_send
@@ -98,11 +100,18 @@ def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) 
         targets = {vm: node for each in moves for vm, node in _read_targets(each).items()}
         keep = any(each.edit and each.edit.lasts for each in moves)
         write = [commands.moves(targets, keep=keep), commands.take_turns(turns)]
-        joined += [each for each in own if each.meaning.verb is Verb.REFRESH]
+        joined += _join_refreshes(cluster, probed_by(own))
         joined += commands.together(f"move {vms[0]}", write)
         joined += [each for each in own if each.meaning.verb is Verb.CLEAR]
         places |= targets
     return joined
+
+
+def _join_refreshes(cluster: Cluster, probed: Iterable[tuple[str, str | None]]) -> list[Command]:
+    stays = [(vm, node) for vm, node in probed if node is not None]
+    deletions = list_deletions(cluster, stays)
+    rest = [each for each in stays if each not in probed_by(deletions)]
+    return [*deletions, *(commands.clear_node_history(*each) for each in rest)]
 
 
 def _read_batches(drafted: Sequence[Command], places: Mapping[str, str]) -> list[dict[str, Trip]]:

@@ -19,6 +19,7 @@ from typing import Protocol, TypeVar
 
 from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
+from backends.analysis.moves.histories import list_deletions
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.analysis.surprises import GuestLedger
@@ -28,14 +29,16 @@ from backends.model import commands as build
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
 from backends.model.consent import DEFAULT_TERMS, AcceptedLoss, MigrationTerms
-from backends.model.effects import begins_maintenance, meta_changed_by, moved_by
+from backends.model.effects import begins_maintenance, meta_changed_by, moved_by, probed_by
 from backends.model.errors import (
     CommandFailed,
+    NotPermitted,
     Outdated,
     Refused,
     Unreachable,
+    WorkflowFailed,
 )
-from backends.model.meaning import REPEATABLE
+from backends.model.meaning import REPEATABLE, Verb
 from backends.model.migration import Estimate
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
@@ -269,7 +272,7 @@ class Run(Sender, frozen=True, kw_only=True):
                 held = _list_held((*wanted, *guards))
                 if not is_only_reverting:  # A refusal would leave the holds in place.
                     require_known_risks(self.cluster, safeguards, self.terms, held, self.stoppable)
-                if await self._clear_histories(actions, safeguards, probed):
+                if await self._clear_histories(wanted, actions, safeguards, probed):
                     continue
                 await self._require_accepted_losses(actions)
                 if held:  # a migration would never end then
@@ -433,19 +436,24 @@ class Run(Sender, frozen=True, kw_only=True):
         )
 
     async def _clear_histories(
-        self, actions: Sequence[Action], safeguards: Safeguards, probed: set[tuple[str, str]]
+        self,
+        wanted: Sequence[Command],
+        actions: Sequence[Action],
+        safeguards: Safeguards,
+        probed: set[tuple[str, str]],
     ) -> bool:
         """Clear the histories that endanger these migrations, and add their VMs and nodes to
         `probed`. Return whether there were any."""
         unprobed = [each for each in safeguards.list_probes(actions) if each not in probed]
         stays = [*earlier_stays(self.cluster, actions)] or unprobed
+        is_paced = any(each.meaning.verb is Verb.SERIALIZE for each in wanted)
         if stays:
             with suppress(Outdated):
-                await self._refresh_stays([*dict.fromkeys(stays)])
+                await self._refresh_stays([*dict.fromkeys(stays)], at_once=is_paced)
                 probed.update(stays)
         return bool(stays)
 
-    async def _refresh_stays(self, stays: Sequence[tuple[str, str]]) -> None:
+    async def _refresh_stays(self, stays: Sequence[tuple[str, str]], *, at_once: bool) -> None:
         """Clear the history of each VM on its node. See `commands.clear_node_history`."""
         refreshes = [build.clear_node_history(vm, node) for vm, node in stays]
         while True:
@@ -456,14 +464,20 @@ class Run(Sender, frozen=True, kw_only=True):
                 raise Refused(f"clearing the old history of {which} would also {effects}")
             if has_no_migration(self.cluster):
                 break
-        # Sent side by side, they cost Pacemaker one or two transitions instead of one each.
-        sending = (
-            self.about(vm)._use_tool(command, Stage.PREPARING)
-            for (vm, _), command in zip(stays, refreshes, strict=True)
-        )
-        for error in await asyncio.gather(*sending, return_exceptions=True):
-            if error is not None:
-                raise error
+        for deletion in list_deletions(self.cluster, stays) if at_once else ():
+            # If sudo or an ACL forbids it, the refreshes do the same.
+            with suppress(NotPermitted, CommandFailed, WorkflowFailed):
+                await self._use_tool(deletion, Stage.PREPARING)
+                deleted = [each for each in stays if each in probed_by([deletion])]
+                await self._wait_for_probes(deleted)
+                stays = [each for each in stays if each not in deleted]
+        for vm, node in stays:
+            if self.cluster.migrations:
+                raise Outdated("a migration has begun meanwhile")
+            await self.about(vm)._use_tool(build.clear_node_history(vm, node), Stage.PREPARING)
+        await self._wait_for_probes(stays)
+
+    async def _wait_for_probes(self, stays: Iterable[tuple[str, str]]) -> None:
         for vm, node in stays:
             what = f"Pacemaker to clear the history of {vm} on {node}"
             is_cleared = partial(_is_forgotten, self.backend, node)

@@ -139,3 +139,20 @@ def test_a_waiting_vm_that_may_no_longer_migrate_stays(site, evacuating):
         running.end().expect(FAILED)
         site.cluster.ask(*allow_migrate, "true")
     assert list_left(site) == {last}
+
+
+def test_a_failback_survives_a_change_during_its_copies(site, evacuating):
+    """With a VM's old history on the target, Pacemaker 2.1.5 would restart the guest."""
+    with evacuating(2) as (operator, running):
+        hurry(site)
+        running.end().expect(DONE)
+        operator.run("unstandby", "alpha", "--yes").expect(DONE)
+        rest(site)
+        before, source = epoch(site), site.where(LARGE)
+        with operator.running("failback", "alpha", "--yes") as failback:
+            job = (source, "virsh", "domjobinfo", LARGE)
+            failback.until(lambda: "Data remaining" in site.run(*job), "the large copy")
+            site.cluster.ask("crm_attribute", "-n", "cluster-recheck-interval", "-v", "61s")
+            hurry(site, source)
+            failback.end().expect(DONE)
+    assert (list_left(site), epoch(site) - before) == ({*ALL}, 3)

@@ -110,7 +110,10 @@ def test_hosts_may_be_words_or_options(vmferry: Vmferry) -> None:
     [
         (
             "lgo = 'file'",
-            ("lgo", "default, read_only, log, theme, protect, tune, max_pause, agents, clusters"),
+            (
+                "lgo",
+                "default, read_only, log, theme, protect, tune, update, max_pause, agents, clusters",
+            ),
         ),
         ("agents = ['VirtualDomain']", ("agents", "ocf:")),
         ("agents = [{ agent = 'ocf:a:b', name = 'c' }]", ("agents", "`name`", "hypervisor")),

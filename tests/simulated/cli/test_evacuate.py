@@ -91,6 +91,7 @@ def test_protected_they_leave_as_many_at_once_as_was_asked(vmferry: Vmferry) -> 
     backend = calm()
     for vm in ("build-7", "db-primary", "gitlab", "files"):
         backend.world.guest(vm).dirty_rate_bytes_per_s = 0.0  # three share the link
+    backend.world.state.migration_limit = None
     flags = ("--yes", "--json", "--protect", "--at-once", "3")
     ended = vmferry("evacuate", "charlie", *flags, on=backend)
     assert ended.code == 0, ended.err
@@ -99,7 +100,7 @@ def test_protected_they_leave_as_many_at_once_as_was_asked(vmferry: Vmferry) -> 
     told = [command.command for command in first.commands]
     assert sorted(told) == sorted(written_as_planned(backend))
     [together, *_] = [command for command in told if "rsc_location" in command]
-    assert together.count("cli-prefer-") == 3
+    assert (together.count("cli-prefer-"), together.count("Serialize")) == (4, 1)
     assert told[0].count('on-fail="block"') == 6, "db-primary has it already"
     assert not any("restarts the guest" in warning for warning in first.warnings)
 

@@ -7,10 +7,12 @@ import asyncio
 import pytest
 
 from backends.analysis.moves.queue import ItemState
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, commands
 from backends.clusters.simulated.state import MiB
 from backends.model.cluster import Phase
+from backends.operations.core.waiter import has_fragile_copy
 from backends.operations.move import recall
+from backends.writer import CommandResult
 from support.operations.acts import next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.storage import replicas
@@ -78,6 +80,20 @@ async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     assert all({vms[0], small} in seen for small in vms[1:])
     assert len(written(backend)) == 2
     assert written_as_planned(backend) == [*map(str, plan.commands)]
+
+
+@pytest.mark.parametrize("may_delete", [True, False])
+async def test_the_way_back_clears_all_histories_first(backend, journal, monkeypatch, may_delete):
+    vms = list_vms(backend)
+    await carry_out(queue_of(await planned_move(backend, vms, "bravo", journal)).run)
+    if not may_delete:
+        denied = CommandResult(4, stderr=b"Permission denied")
+        monkeypatch.setattr(commands, "_delete_histories", lambda *_: denied)
+    plan, fragile = await planned_move(backend, vms, "alpha", journal), []
+    await queue_of(plan).run(lambda _: fragile.append(has_fragile_copy(backend.cluster)))
+    assert (list_arrived(backend, vms), any(fragile)) == ([], False)
+    assert sum("--refresh" in each for each in written(backend)) == (0 if may_delete else 6)
+    assert str(plan.commands[0]) == written(backend)[2]
 
 
 async def test_a_stop_lets_only_the_running_copies_end(backend, journal):

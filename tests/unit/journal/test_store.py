@@ -378,7 +378,8 @@ def test_names_on_disk_stay() -> None:
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
-        *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
+        *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "update"),
+        "was_restarted",
         *("places", "accepted", "accepted_losses", "blocked", "trips", "fingerprint", "holds"),
         *("sent", "evacuees", "pauses_ms"),
     ]
