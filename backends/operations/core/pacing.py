@@ -57,6 +57,8 @@ class Pacing(Struct, frozen=True):
 async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> Pacing:
     """Find the independent VMs: a failure of their copy stops no guest, and their data needs no
     check right before it."""
+    if limit == 1 and backend.cluster.migration_limit != 1:
+        return Pacing()  # Whoever asks for one at a time wants each checked before the next begins.
     cluster, sizes = safeguards.apply_to(backend.cluster), {}
     for each in safeguards.vms:
         vm = cluster.vm(each.vm)

@@ -112,7 +112,7 @@ def test_hosts_may_be_words_or_options(vmferry: Vmferry) -> None:
             "lgo = 'file'",
             (
                 "lgo",
-                "default, read_only, log, theme, protect, tune, update, max_pause, agents, clusters",
+                "default, read_only, log, theme, protect, tune, update, max_pause, agents",
             ),
         ),
         ("agents = ['VirtualDomain']", ("agents", "ocf:")),

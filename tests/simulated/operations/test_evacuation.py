@@ -184,7 +184,7 @@ async def test_a_vm_that_came_just_before_the_standby_leaves_as_well(
 async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    proposal = await propose_evacuation(Context(backend, journal), "charlie")
+    proposal = await propose_evacuation(Context(backend, journal), "charlie", at_once=1)
     assert proposal.stopped == ()
     before = boots(backend)
 
