@@ -49,7 +49,7 @@ async def cut_short(
     """Run a workflow, and cancel it at the first such report, before anything else happens."""
 
     def report(progress: Progress) -> None:
-        if when(progress):
+        if not task.cancelling() and when(progress):
             if asyncio.current_task() is task:
                 raise asyncio.CancelledError
             task.cancel()  # a queue reports from tasks of its own

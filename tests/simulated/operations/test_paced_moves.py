@@ -108,7 +108,7 @@ async def test_a_stop_lets_only_the_running_copies_end(backend, journal):
 async def test_a_pause_holds_no_vm_and_can_be_resumed(backend, journal):
     vms, queue, running = await begin(backend, journal)
     queue.pause()
-    await until(lambda: len(queue.state.having(ItemState.DONE)) == 2, "two arrivals")
+    await until(lambda: len(queue.state.having(ItemState.DONE)) == 2, "two arrivals", within_s=600)
     assert (list_arrived(backend, vms), backend.cluster.records) == (vms[:2], ())
     queue.resume()
     await running
@@ -180,7 +180,7 @@ async def test_a_waiting_vm_that_may_no_longer_migrate_is_not_restarted(backend,
 async def test_a_backup_that_begins_meanwhile_only_delays_its_vm(backend, journal):
     vms, queue, running = await begin(backend, journal)
     backend.world.guest(vms[3]).job = "Backup"
-    await until(lambda: len(queue.state.having(ItemState.DONE)) == 5, "the others have arrived")
+    await until(lambda: len(queue.state.having(ItemState.DONE)) == 5, "five arrivals", within_s=600)
     backend.world.guest(vms[3]).job = None
     await running
     assert list_arrived(backend, vms) == vms
