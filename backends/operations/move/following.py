@@ -27,7 +27,7 @@ from backends.operations.move.run import (
 )
 from backends.operations.rescue.hazards import read_transition_inputs
 
-RECALLED_WITHIN_S = 20.0
+RECALLED_WITHIN_S = 30.0
 """How long an operation that is cancelled tries to recall its waiting moves."""
 _STALLED_AFTER_S = 15.0
 """An idle cluster that has not begun a waiting migration by then will not."""
@@ -81,13 +81,7 @@ class SentMoves:
             yield
         except asyncio.CancelledError:
             if self._waiting:
-                self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
-                with suppress(VmferryError, TimeoutError):
-                    async with asyncio.timeout(RECALLED_WITHIN_S):
-                        await (self._recalling or self._recall())
-                        begun = [vm for vm in self._held if vm not in self._recalled]
-                        run = self._join_runs(begun).allowing(())
-                        await recall.release_begun(run, [self._moves[vm] for vm in begun])
+                await self._recall_before_leaving()
             raise
         finally:
             await cancel(*filter(None, [self._recalling]), *self._followers.values())
@@ -215,6 +209,22 @@ class SentMoves:
             self._queue.on_recall(vm)
             if vm in self._held:
                 self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
+
+    async def _recall_before_leaving(self) -> None:
+        """Recall without a guard, whose probe would wait for all other copies."""
+        tell, moves = self._run.report, [self._moves[vm] for vm in self._waiting]
+        self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
+        try:
+            with suppress(VmferryError, TimeoutError):
+                async with asyncio.timeout(RECALLED_WITHIN_S):
+                    await (self._recalling or self._recall())
+                    begun = [vm for vm in self._held if vm not in self._recalled]
+                    run = self._join_runs(begun).allowing(())
+                    await recall.release_begun(run, [self._moves[vm] for vm in begun])
+        finally:
+            for vm, text in recall.describe_unrecalled(self._run.cluster, moves):
+                with suppress(OSError):
+                    tell(note(vm, text))
 
     async def _withdraw(self, vms: Sequence[str]) -> None:
         run, moves = self._join_runs(vms).allowing(()), [self._moves[vm] for vm in vms]

@@ -8,8 +8,7 @@ all, that is the first step of a guard.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
-from functools import partial
+from collections.abc import Collection, Iterator, Sequence
 
 from backends.analysis.constraints import clearing_own
 from backends.analysis.hosts import why_no_libvirt
@@ -20,10 +19,11 @@ from backends.journal.intents import MoveIntent
 from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
-from backends.model.errors import VmferryError
+from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command
-from backends.operations.core.release import list_held
+from backends.operations.core.release import Evidence, Keep, Release, judge_release, list_held
 from backends.operations.core.run import Run
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, require_vm
 
 RECORDED_WITHIN_S = 2.0
@@ -125,7 +125,24 @@ async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
     cannot stay for a guard. Raises like `release_waiting`."""
     names = {each.vm for each in moves}
     holds = list_held(record for record in run.records if record.resource in names)
+    ends = [hold.end for hold in holds]
+
+    async def require_harmless() -> None:
+        # The nodes are not asked whether it can migrate: the guest may have left already.
+        actions = await predict_side_effects(run.backend, ends, at_once=True)
+        verdict = judge_release(Release(holds), run.cluster, Evidence(actions))
+        if isinstance(verdict, Keep):
+            raise Refused(f"Pacemaker would {verdict.why}")
+
     if holds:
-        ends = [hold.end for hold in holds]
-        require_harmless = partial(run.require_release, holds)
         await run.after_copy(lambda _: ends, Stage.RELEASING, check=require_harmless)
+
+
+def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterator[tuple[str, str]]:
+    """Yield each VM for which a recall was cut short, with what the operator has to know."""
+    for move in moves:
+        vm = cluster.vm(move.vm)
+        if vm is not None and vm.own_maintenance == commands.HELD:
+            yield vm.id, f"{vm.id} stays in maintenance mode until `vmferry abort {vm.id}`"
+        elif vm is not None and _is_waiting(vm, move) and not has_begun(cluster, move):
+            yield vm.id, f"the move of {vm.id} was not called off, so Pacemaker will still make it"

@@ -99,7 +99,7 @@ async def _evacuate(
         _document(shown.plan, way) | actions_document(shown) | eta_document(shown),
         replace(subject, words=partial(_standing_words, backend, node)),
         left_behind=lambda _: (
-            f"interrupted: running migrations continue, but no other VM leaves {node}; "
+            "interrupted: running migrations continue, but vmferry begins no other; "
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
         require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal)),
