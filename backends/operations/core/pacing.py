@@ -22,6 +22,9 @@ from backends.model.meaning import Verb
 from backends.model.plan import Command
 from backends.operations.core.safeguards import Safeguards, may_send
 
+MOST_IN_ONE_WRITE = 64
+"""Each move keeps a journal file open, and each of those has the whole write."""
+
 
 class Pacing(Struct, frozen=True):
     sizes: Mapping[str, int] = {}
@@ -41,6 +44,8 @@ class Pacing(Struct, frozen=True):
         counts: list[int] = []
         for batch in batches:
             if not batch.keys() <= self.sizes.keys() or batch.keys() & trips.keys():
+                break
+            if len(trips) + len(batch) > MOST_IN_ONE_WRITE:
                 break
             trips |= batch
             counts.append(len(trips))

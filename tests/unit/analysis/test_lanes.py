@@ -1,0 +1,31 @@
+"""Whatever the copies really take, no node has more of them at once than the limit."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from backends.analysis.moves.lanes import fill_lanes, find_turns
+
+NODES = ("alpha", "bravo", "charlie", "delta")
+MOVES = st.lists(st.tuples(st.sampled_from([*permutations(NODES, 2)]), st.integers(1, 50)))
+
+
+@given(MOVES, st.integers(1, 4))
+def test_no_node_has_more_lanes_than_the_limit(moves, limit):
+    trips = {f"vm{number}": trip for number, (trip, _) in enumerate(moves)}
+    sizes = {f"vm{number}": size for number, (_, size) in enumerate(moves)}
+    lanes = fill_lanes(trips, sizes, limit)
+    placed = [vm for lane in lanes for vm in lane]
+    assert sorted(placed) == sorted([*trips][: len(placed)])
+    for node in NODES:
+        assert sum(any(node in trips[vm] for vm in lane) for lane in lanes) <= limit
+
+
+def test_small_guests_do_not_wait_for_a_large_one():
+    sizes = {"large": 10, "a": 1, "b": 1, "c": 1}
+    lanes = fill_lanes(dict.fromkeys(sizes, NODES[:2]), sizes, 2)
+    assert find_turns(lanes, 2, migration_limit=None) == {"b": "a", "c": "b"}
+    assert find_turns(lanes, 2, migration_limit=2) == {"b": "a", "c": "a"}
