@@ -128,4 +128,4 @@ async def test_a_domain_is_found_a_node_is_rebooted_and_q_quits(journal, monkeyp
         await choose_first(operator, "q")
         await operator.until(lambda: quits, "quit")
         await choose_first(operator, "reboot alpha")
-        await operator.until_sees("[ ] 2   bravo")
+        await operator.until_sees("[ ] 1   bravo")
