@@ -11,7 +11,7 @@ from backends.analysis.op_history import calls
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
-from backends.model.cluster import Cluster, ConstraintKind
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
@@ -107,7 +107,7 @@ class Evacuation:
         trips = ((vm, each.goes_to(way)) for each in plan.vms if (vm := cluster.vm(each.vm)))
         evacuees = (
             *(
-                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), removable(vm, to, self._run.bans))
+                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), self._list_removable(vm, to))
                 for vm, to in trips
             ),
             *_left_of_the_last(cluster, self._run.journal, plan),
@@ -118,6 +118,11 @@ class Evacuation:
         intent = EvacuationIntent(node=plan.node, way=way.value, evacuees=evacuees)
         with self._run.begin(intent) as part, part.life.evacuating(plan.node):
             await self._carry_out(part, intent, staying)
+
+    def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
+        if vm.node not in (None, self._plan.node):
+            return ()  # A colleague has moved it while the plan was open, perhaps to that target.
+        return removable(vm, target, self._run.bans)
 
     async def _carry_out(
         self, run: Run, intent: EvacuationIntent, staying: Sequence[EvacuatedVM]

@@ -109,6 +109,15 @@ async def test_doctors_fix_keeps_ban_set_after_its_plan(backend, journal):
     assert BAN in constraint_ids(backend)
 
 
+async def test_evacuation_keeps_a_colleagues_move_to_the_planned_target(backend, journal):
+    proposal = await propose_evacuation(Context(backend, journal), "alpha")
+    [target] = [each.node for each in proposal.plan.moves if each.vm == "web1"]
+    backend.world.execute(commands.move("web1", target).argv)
+    await backend.advance(600)
+    await confirm_and_run(proposal)
+    assert constraint_ids(backend) == ["cli-prefer-web1"]
+
+
 async def kill_evacuation(backend, journal):
     """Return the VMs that arrive after the evacuation of alpha was killed."""
     await cut_short(is_copying, evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal)
