@@ -54,6 +54,7 @@ class Limit(StrEnum):
     FAILED_MOVE = "A recovery removes the constraint of the failed move"
     PIN = "A constraint can stay after a failure"
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
+    UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
 
 
 @dataclass(eq=False)

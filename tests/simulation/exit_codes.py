@@ -11,6 +11,7 @@ from simulation.foresight import foresee
 from simulation.obstacles import ORDERS, VMFERRY
 from simulation.operations import has_booted
 from simulation.witness import BLIND_S, FENCED, STOPPED, Harm, Witness, find_owners, find_tied
+from tui.cli.exits import ExitCode
 
 if TYPE_CHECKING:
     from simulation.processes import Process
@@ -117,6 +118,9 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
     for start in (outset, *recent):
         if _would_bare_commands_fail(trial, process, start):
             return Reason.BARE_COMMAND_FAILS
+    is_refused_start = trial.roles.stopped in process.words and process.code == ExitCode.REFUSED
+    if is_refused_start and trial.witness.stale:
+        return Limit.UNKNOWN_DISKS
     return None
 
 
