@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
+from backends.operations.power.options import Depth, ShutdownOptions
 from backends.operations.power.readiness import list_expected_nodes, list_outside
-from backends.operations.power.shutdown import Depth, ShutdownOptions, propose_shutdown
+from backends.operations.power.shutdown import propose_shutdown
 from backends.operations.power.start import StartOptions, propose_start
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import Choices, Confirmation

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from enum import IntEnum, auto
 from functools import partial
 from itertools import chain
 
@@ -28,28 +27,12 @@ from backends.operations.core.steps import Stage, is_calm
 from backends.operations.power import edits, nodes
 from backends.operations.power.journal import DOING, journaled
 from backends.operations.power.obstacles import Survey, survey_nodes
+from backends.operations.power.options import Depth, ShutdownOptions
 from backends.operations.rescue.supervision import supervise
 
-POWER_OFF = ("systemctl", "poweroff")
 _KIND = "shutdown-cluster"
 _IDLE_S = 30.0
 """What an idle cluster has not begun to stop after this long will not stop."""
-
-
-class Depth(IntEnum):
-    """The last thing that a shutdown stops."""
-
-    GUESTS = auto()
-    STORAGE = auto()
-    PACEMAKER = auto()
-    NODES = auto()
-
-
-class ShutdownOptions(Struct, frozen=True):
-    depth: Depth = Depth.STORAGE
-    command: tuple[str, ...] = POWER_OFF
-    is_storage_prepared: bool = False
-    """Whether the operator has prepared the storage that the nodes serve, such as Ceph."""
 
 
 class ShutdownPlan(Struct, frozen=True):

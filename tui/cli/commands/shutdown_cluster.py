@@ -7,8 +7,10 @@ from functools import partial
 
 import click
 
+from backends.model.durations import duration_s
 from backends.model.shutdown import START_CLUSTER
-from backends.operations.power.shutdown import POWER_OFF, Depth, ShutdownOptions, propose_shutdown
+from backends.operations.power.options import POWER_OFF, Depth, ShutdownOptions
+from backends.operations.power.shutdown import propose_shutdown
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
@@ -25,15 +27,18 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
     short_help="Stop all guests and storage, as before a power cut.",
     examples={
         "vmferry shutdown-cluster --dry-run": "Show what would stop, and what is in the way",
-        "vmferry shutdown-cluster --until nodes --yes": "Power everything off, as from a UPS",
+        "vmferry shutdown-cluster --within 5m --yes": "Power everything off, as from a UPS",
     },
 )
 @click.option(
     "--until",
     type=click.Choice([each.name.lower() for each in Depth]),
-    default="storage",
-    show_default=True,
-    help="The last thing to stop.",
+    help="The last thing to stop. The default is storage, or nodes with --within.",
+)
+@click.option(
+    "--within",
+    metavar="TIME",
+    help="Finish in this time, such as 5m, whatever is in the way. Forces off the last guests.",
 )
 @click.option(
     "--poweroff-command",
@@ -50,7 +55,12 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
 )
 @takes_change_options(yes="Do not ask.", allow_reboot="Has no effect: --yes covers all guests.")
 def shutdown_cluster(
-    session: Session, given: ChangeOptions, until: str, command: str, storage_prepared: bool
+    session: Session,
+    given: ChangeOptions,
+    until: str | None,
+    within: str | None,
+    command: str,
+    storage_prepared: bool,
 ) -> int:
     """Shut down all guests, then stop storage and all other resources. On request, also stop
     Pacemaker and power the nodes off.
@@ -65,7 +75,10 @@ def shutdown_cluster(
         raise click.UsageError(f"--poweroff-command: {error}") from None
     if not words:
         raise click.UsageError("--poweroff-command needs a command")
-    body = partial(_shut_down, ShutdownOptions(Depth[until.upper()], words, storage_prepared))
+    within_s = None if within is None else duration_s(within)
+    usual_depth = Depth.STORAGE if within_s is None else Depth.NODES
+    depth = Depth[until.upper()] if until else usual_depth
+    body = partial(_shut_down, ShutdownOptions(depth, words, storage_prepared, within_s))
     return invoke(session, given, "shutdown-cluster", body, accepts_shutdown=True)
 
 

@@ -15,7 +15,8 @@ from backends.model.replace import replace
 from backends.operations.core.guests import DOMAINS, PROCESSES
 from backends.operations.core.proposal import Consent
 from backends.operations.power.obstacles import DLM, survey_nodes
-from backends.operations.power.shutdown import Depth, ShutdownOptions, propose_shutdown
+from backends.operations.power.options import Depth, ShutdownOptions
+from backends.operations.power.shutdown import propose_shutdown
 from backends.operations.reboot.boot_id import BOOT_ID
 from backends.operations.runner import run_proposal
 from support.operations.states import (

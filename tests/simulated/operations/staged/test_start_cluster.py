@@ -10,7 +10,8 @@ from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.replace import replace
 from backends.operations.core.guests import DOMAINS
 from backends.operations.power.edits import list_homes
-from backends.operations.power.shutdown import Depth, ShutdownOptions, propose_shutdown
+from backends.operations.power.options import Depth, ShutdownOptions
+from backends.operations.power.shutdown import propose_shutdown
 from backends.operations.power.start import StartOptions, propose_start
 from support.operations.scene import typed
 from support.operations.states import NO_LIBVIRT, with_node

@@ -30,7 +30,8 @@ from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.failback import find_returns
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.start import can_run_together
-from backends.operations.power.shutdown import ShutdownOptions, propose_shutdown
+from backends.operations.power.options import ShutdownOptions
+from backends.operations.power.shutdown import propose_shutdown
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.runner import run_proposal
 from backends.operations.unstandby import propose_unstandby
