@@ -72,6 +72,8 @@ class Progress(Struct, frozen=True):
     is_detail: bool = False
     """Whether a later report says the same, so that only a verbose output needs it."""
     turn: TurnStep | None = None
+    gives_up_at: float | None = None
+    """When the wait that it reports will end at the latest, by `time.monotonic`."""
 
     @property
     def line(self) -> str:

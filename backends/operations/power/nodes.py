@@ -149,6 +149,6 @@ async def wait_for(
     reported: list[str] = []
     while (missing := await find_missing()) and time.monotonic() < end:
         if missing != reported:
-            run.say(Stage.FOLLOWING, f"waiting for {some_of(reported := missing)}")
+            run.say(Stage.FOLLOWING, f"waiting for {some_of(reported := missing)}", gives_up_at=end)
         await asyncio.sleep(_ASK_EVERY_S)
     return missing
