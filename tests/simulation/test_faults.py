@@ -161,8 +161,8 @@ FAULTS_WITH_A_CASE = {
     ),
     "a shutdown does not wait for the guests": (
         {
-            "operations.power.shutdown._stop": _stop_without_waiting,
-            "operations.power.shutdown._require_no_guests": lambda run: survey_nodes(run.backend),
+            "operations.power.careful._stop": _stop_without_waiting,
+            "operations.power.careful._require_no_guests": lambda run: survey_nodes(run.backend),
         },
         "0 shutdown-cluster",
         "ran without its storage",
