@@ -132,7 +132,8 @@ check: $(STAMP)
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/shellcheck requirements/install requirements/update packaging/launcher packaging/build-libvirt
+	$(BIN)/shellcheck requirements/install requirements/update packaging/launcher packaging/build-libvirt \
+	  packaging/vmferry-ups
 	PYTHONPATH=tests $(BIN)/python -m support.shell
 
 format: $(STAMP)
@@ -148,7 +149,8 @@ lab-down: $(STAMP)
 machines: $(STAMP)
 	@PYTHONPATH=tests $(BIN)/python -m machines board $(PROFILE)
 
-test-machines: $(STAMP)
+# The test with NUT, on gfs2, installs the .deb.
+test-machines: $(STAMP) $(if $(filter-out gfs2 ups,$(PROFILE)),,dist)
 	$(BIN)/pytest -v -k '$(PROFILE)' tests/machines
 
 record: $(STAMP)

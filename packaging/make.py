@@ -13,7 +13,7 @@ from pathlib import Path
 
 from build_version import commit, version
 from toolchain import GLIBC, ROOT, prepare, run
-from tree import COMPLETIONS, MAN_PAGE, MANUAL, assemble
+from tree import COMPLETIONS, MAN_PAGE, MANUAL, UNIT, assemble
 
 DIST, BUILD = ROOT / "dist", ROOT / "build"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -164,13 +164,13 @@ def _stage(tree: Path, root: Path, link: str) -> list[str]:
     shutil.copytree(tree, root / HOME, copy_function=os.link)
     (root / "usr/bin").mkdir(parents=True)
     (root / "usr/bin/vmferry").symlink_to(link)
-    for name in COMPLETIONS.values():
+    for name in (UNIT, *COMPLETIONS.values()):
         (root / "usr" / name).parent.mkdir(parents=True)
         shutil.copy(tree / name, root / "usr" / name)
     _write_gzip(root / f"usr/{MAN_PAGE}.gz", (tree / MAN_PAGE).read_text())
     shutil.copytree(tree / MANUAL, root / DOC)
     _write_gzip(root / DOC / "NEWS.gz", (ROOT / "CHANGELOG.md").read_text())
-    names = ("bin/vmferry", f"{MAN_PAGE}.gz", *COMPLETIONS.values())
+    names = ("bin/vmferry", f"{MAN_PAGE}.gz", UNIT, *COMPLETIONS.values())
     return [f"/{HOME}", f"/{DOC}", *(f"/usr/{name}" for name in names)]
 
 

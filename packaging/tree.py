@@ -18,6 +18,7 @@ COMPLETIONS = {
 }
 MAN_PAGE = "share/man/man1/vmferry.1"
 MANUAL = "share/doc/vmferry"
+UNIT = "lib/systemd/system/vmferry-start.service"
 
 _UNUSED_MODULES = (
     *("site-packages", "__pycache__", "config-*", "test", "_test*", "_xx*", "xx*", "ensurepip"),
@@ -44,7 +45,7 @@ def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
     run(python, "-IB", *compileall, "-s", tree, "-x", r"pygments/lexers/[a-z]", tree / STDLIB)
 
     _copy(ROOT / "packaging/launcher", tree / "bin/vmferry")
-    install_documentation(wheel, tree)
+    install_data(wheel, tree)
     _copy(ROOT / "LICENSE", tree / "LICENSE")
     for shell, name in COMPLETIONS.items():
         (tree / name).parent.mkdir(parents=True)
@@ -66,8 +67,8 @@ def install_python(prefix: Path, tree: Path) -> Path:
     return python
 
 
-def install_documentation(wheel: Path, tree: Path) -> None:
-    """Unpack the wheel's data files: the man page and the manual."""
+def install_data(wheel: Path, tree: Path) -> None:
+    """Unpack the wheel's data files: the man page, the manual, and what a power cut needs."""
     with ZipFile(wheel) as archive:
         for member in archive.namelist():
             if name := member.partition(".data/data/")[2]:

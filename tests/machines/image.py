@@ -20,7 +20,7 @@ PACKAGES = (
     *("pacemaker", "pacemaker-cli-utils", "corosync", "crmsh", "resource-agents", "sbd"),
     *("libvirt-daemon-system", "libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-clients"),
     *("libvirt-sanlock", "libvirt-daemon-lock", "libvirt-daemon-plugin-lockd", "sanlock"),
-    *("qemu-system-x86", "qemu-utils", "fence-agents-sbd"),
+    *("qemu-system-x86", "qemu-utils", "fence-agents-sbd", "nut-server", "nut-client"),
     *(
         "open-iscsi",
         "dlm-controld",

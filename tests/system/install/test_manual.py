@@ -27,7 +27,7 @@ def make(tmp_path_factory):
 def tree(make):
     tree = make.BUILD / "vmferry"
     call(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", make.DIST, cwd=ROOT)
-    import_module("tree").install_documentation(next(make.DIST.glob("*.whl")), tree)
+    import_module("tree").install_data(next(make.DIST.glob("*.whl")), tree)
     for name in ("bin/vmferry", *make.COMPLETIONS.values()):
         write(tree / name, "")
     return tree
@@ -55,6 +55,13 @@ def test_deb_has_the_manual(make, tree, tmp_path):
 def test_file_list_of_the_rpm_has_the_manual(make, tree, tmp_path):
     assert f"/usr/{MANUAL}" in make._stage(tree, tmp_path, link="vmferry")
     assert_complete(tmp_path / "usr" / MANUAL)
+
+
+def test_packages_have_the_unit_and_the_hook_that_it_runs(make, tree, tmp_path):
+    unit = "usr/lib/systemd/system/vmferry-start.service"
+    assert f"/{unit}" in make._stage(tree, tmp_path, link="vmferry")
+    hook = (tmp_path / unit).read_text().partition("ExecStart=/")[2].split()[0]
+    assert (tmp_path / hook).is_file()
 
 
 def test_help_and_man_page_say_where_the_manual_is():

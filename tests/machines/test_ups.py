@@ -1,0 +1,94 @@
+"""A power cut with nobody there: real NUT, systemd, GFS2, and the .deb of `make dist`."""
+
+import re
+import shlex
+
+import pytest
+
+from lab import cache
+from lab.guest import TICK
+from lab.system import call, wait
+from machines.machine import PATIENCE_S
+from machines.snapshots import start
+from machines.workstation import CONSOLE
+from support.install.builds import built
+from support.paths import ROOT
+
+pytestmark = pytest.mark.root
+
+GUIDE = (ROOT / "docs/guides/power-cut.md").read_text()
+ENABLE_CLUSTER = """SYSTEMCTL_SKIP_SYSV=1 systemctl enable corosync pacemaker
+ln -s ../init.d/pacemaker /etc/rc2.d/S01pacemaker"""
+"""Debian's `systemctl disable` needs such a link, and the image has removed them."""
+SERVE_UPS = r"""cd /etc/nut
+echo MODE=netserver >nut.conf
+echo 'ups.status: OL' >rack.dev
+printf '[rack]\ndriver = dummy-ups\nport = rack.dev\n' >>ups.conf
+echo 'LISTEN 0.0.0.0' >>upsd.conf
+printf '[node]\npassword = test\nupsmon primary\nactions = SET\n' >>upsd.users
+echo 'MONITOR rack@alpha 1 node test primary' >>upsmon.conf
+systemctl restart nut-driver-enumerator nut-server"""
+WATCH_UPS = """cd /etc/nut
+echo MODE=netclient >nut.conf
+echo 'MONITOR rack@alpha 1 node test secondary' >>upsmon.conf"""
+FAIL_MAINS = "upsrw -s ups.status=OB -u node -p test rack@alpha"
+"""The driver forgets this when its node goes off, so the mains are back at the next boot."""
+LOG = "journalctl --no-hostname -t vmferry -t nut-monitor -t upssched"
+
+
+def find_block(first_words):
+    """Return the guide's code block that begins with these words."""
+    return re.search(f"^```\\w*\n({re.escape(first_words)}.*?)^```", GUIDE, re.M | re.S)[1]
+
+
+def install(rack, node):
+    scp = ("scp", "-F", rack.ssh_config)
+    call(*scp, built("*.deb"), f"{node.name}:vmferry.deb")
+    call(*scp, cache.key("operator"), f"{node.name}:.ssh/id_ed25519")
+    node.run(f"echo 'alpha,bravo {cache.public('host-alpha')}' >.ssh/known_hosts")
+    node.run("dpkg --install vmferry.deb")
+
+
+def follow_guide(node):
+    for path in ("/etc/nut/upsmon.conf", "/etc/nut/upssched.conf"):
+        node.run(f"echo {shlex.quote(find_block(f'# {path}'))} >>{path}")
+    print(node.run(find_block("systemctl enable vmferry-start")), flush=True)
+
+
+def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
+    with start("gfs2") as rack:
+        nodes = rack.machines.values()
+        rack.alpha.run(SERVE_UPS)
+        rack.bravo.run(WATCH_UPS)
+        for node in nodes:
+            node.run(ENABLE_CLUSTER)
+            install(rack, node)
+        for node in nodes:
+            follow_guide(node)
+        rack.alpha.wait_until("[ $(upsc -c rack@alpha | wc -l) = 2 ]")
+
+        rack.alpha.run(FAIL_MAINS)
+        rack.log_out()
+        wait(lambda: not rack.powered, PATIENCE_S, "both nodes have powered off")
+        last_words = (rack.directory / "alpha.console").read_text(errors="replace")
+
+        for node in nodes:
+            node.switch_on()
+        try:
+            rack.alpha.wait_until(f"sed '1,/powering off/d' {CONSOLE} | grep DISK")
+            for node in nodes:
+                node.wait_until("systemctl is-active vmferry-start | grep -x inactive")
+        finally:
+            for node in nodes:
+                print(node.name, node.run(LOG, check=False), flush=True)
+
+        assert "UPS driver controller" in last_words, "NUT did not ask for the outlets to cycle"
+        assert [node.run("virsh list --name").split() for node in nodes] == [["web"], []]
+        console = rack.alpha.run(f"cat {CONSOLE}")
+        assert "DISK lost" not in console
+        assert len({tick["boot_id"] for tick in TICK.finditer(console.encode())}) == 2
+        assert "vmferry-" not in rack.alpha.run("cibadmin --query --scope resources")
+        assert rack.fenced == []
+        for node in nodes:
+            node.run("mountpoint /srv/vms; systemctl is-enabled pacemaker")
+            assert len(node.run("journalctl --quiet --list-boots").splitlines()) == 2
