@@ -36,6 +36,8 @@ class VM:
     disk_type: str = "file"
     source: str = "<source file='/srv/lab/images/{name}.img'/>"
     tls: bool = False
+    shutdown_s: int = 0
+    """How long the guest runs on after its power button was pressed."""
 
     @property
     def transport(self) -> str:
@@ -80,6 +82,7 @@ def domain_xml(vm: VM) -> str:
         dirty_mib_per_s=vm.dirty_mib_per_s,
         buffer_mib=vm.buffer_mib,
         writes=f" lab.write={vm.write_every_s}" if vm.write_every_s else "",
+        shutdown=f" lab.shutdown={vm.shutdown_s}" if vm.shutdown_s else "",
         disk_type=vm.disk_type,
         source=vm.source.format(name=vm.name),
     )

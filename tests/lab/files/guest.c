@@ -266,8 +266,12 @@ static void start_timer(void) {
   out8(PIT, PIT_HZ / WAKES_PER_S >> 8);
 }
 
-static void obey_power_button(void) {
+/* Until its shutdown is over, the guest goes on ticking and writing. */
+static void obey_power_button(uint32_t tick, uint32_t shutdown_s) {
+  static uint32_t pressed_at;
   if (!(in16(PM_STATUS) & POWER_BUTTON)) return;
+  if (!pressed_at) pressed_at = tick;
+  if (tick < pressed_at + shutdown_s) return;
   write("LAB powering off\r\n");
   out16(PM_CONTROL, POWER_OFF);
 }
@@ -277,6 +281,7 @@ __attribute__((used)) static void run(const struct boot_information *boot) {
   uint32_t pages = thousandths(option(line, "lab.buffer=")) / 1000 * MIB_PAGES;
   uint32_t pages_per_s = thousandths(option(line, "lab.dirty=")) * MIB_PAGES / 1000;
   uint32_t write_every_s = thousandths(option(line, "lab.write=")) / 1000;
+  uint32_t shutdown_s = thousandths(option(line, "lab.shutdown=")) / 1000;
   char boot_id[37];
 
   out8(SERIAL + 3, 3); /* eight bits, no parity */
@@ -308,7 +313,7 @@ __attribute__((used)) static void run(const struct boot_information *boot) {
       memory[page * PAGE / 4] = random_word() | 1;
       page = (page + 1) % pages;
     }
-    obey_power_button();
+    obey_power_button(tick, shutdown_s);
     asm volatile("sti; hlt; cli" ::: "memory");
     uint32_t now = in32(PM_TIMER);
     passed += (now - before) & PM_TIMER_MASK;
