@@ -61,7 +61,6 @@ class Witness:
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
         self.boots = {guest.id: get_boot(state, guest) for guest in state.all_guests.values()}
-        self._stopping = _find_stopping(state)
         self._fencings = len(state.fencing)
         self._lasting: list[Harm] = []
         self._condemned: list[Harm] = []
@@ -74,7 +73,7 @@ class Witness:
         other.boots = dict(self.boots)
         other._lasting, other._condemned = self._lasting, self._condemned
         other.overlays = set(self.overlays)
-        other._stopping, other._fencings = self._stopping, self._fencings
+        other._fencings = self._fencings
         return other
 
     def look(self) -> list[Harm]:
@@ -95,7 +94,6 @@ class Witness:
             if boot is not None and has_no_storage:
                 lasting.append(Harm(vm, NO_STORAGE, boot))
             self._note_places(guest)
-        self._stopping = _find_stopping(state)
         if state.unsettled:
             self._condemned = [
                 Harm(action.resource, CONDEMNED, boot)
@@ -119,8 +117,7 @@ class Witness:
 
     def _describe_stop(self, vm: str, boot: int) -> list[Harm]:
         harms = [Harm(vm, STOPPED, boot)]
-        was_shut_down = vm in self._stopping and self.state.hosts[self._stopping[vm]].alive
-        if not was_shut_down:
+        if self.state.all_guests[vm].clean_boot != boot:
             harms.append(Harm(vm, CUT_OFF, boot))
         if (vm, boot) in self.overlays:
             harms.append(Harm(vm, LOST_OVERLAY, boot))
@@ -146,16 +143,6 @@ class Witness:
     def was_just_on(self, vm: str, node: str) -> bool:
         is_there = node in self.state.all_guests[vm].runs_on
         return is_there or any((vm, node) in places for _, places in self._recent)
-
-
-def _find_stopping(state: State) -> dict[str, str]:
-    """Return the VMs that Pacemaker is shutting down, with their nodes."""
-    stopping = {}
-    for vm in state.busy:
-        activity = state.guests[vm].activity
-        if activity.stage is Stage.STOP and activity.left_s > 0:  # `virsh destroy` leaves no time.
-            stopping[vm] = activity.source
-    return stopping
 
 
 def is_storage_stopped(state: State) -> bool:

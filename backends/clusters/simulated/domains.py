@@ -51,5 +51,6 @@ def _bare(guest: Guest) -> Guest:
         guest.dirty_rate_bytes_per_s,
         guest.working_set_bytes,
         paused=guest.paused,
+        shutdown_s=guest.shutdown_s,
         boots=guest.boots,
     )

@@ -82,10 +82,20 @@ def start_cluster(state: State, host: Host) -> None:
     if not any(each.online or each.unclean for each in state.hosts.values()):
         for each in state.hosts.values():
             each.is_unseen = True
+        _forget_ended_guests(state)
     host.has_corosync = host.is_unseen = False
     host.online, host.pending, host.next_at = True, True, state.now + JOINING_S
     log_events.node_joined(state, host)
     state.happened()
+
+
+def _forget_ended_guests(state: State) -> None:
+    """The CIB's status does not outlast the last Pacemaker."""
+    for guest in state.guests.values():
+        if guest.has_died:
+            guest.host = guest.half_on = None
+            guest.has_died = guest.failed = guest.blocked = False
+            op_history.delete_history(state, guest)
 
 
 def stop_pacemaker(state: State, node: str) -> None:
@@ -137,6 +147,27 @@ def power_off(state: State, node: str) -> None:
     _end_unknown_guests(state, node)
     if not state.hosts[node].unclean:
         state.hosts[node].next_at = None
+
+
+def cut_power(state: State) -> None:
+    """Cut the power of all nodes at once. Nobody is left to fence, and the CIB's status is lost."""
+    for host in state.hosts.values():
+        if host.alive:
+            host.lost_at = state.now
+        host.alive = host.online = host.pending = host.unclean = False
+        host.shutting_down = host.has_corosync = False
+        host.next_at = None
+    for guest in state.all_guests.values():
+        guest.host = guest.half_on = guest.orphaned_copy = guest.job = None
+        guest.paused = guest.failed = guest.blocked = False
+        guest.cannot_start_on = frozenset()
+        guest.run_on(())
+    for guest in state.guests.values():
+        op_history.delete_history(state, guest)
+        state.engage(guest, None)
+    state.fencing.clear()
+    state.signs.clear()
+    state.happened()
 
 
 def _fence_unseen(state: State) -> None:

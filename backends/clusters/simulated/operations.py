@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections import Counter
 
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
-from backends.clusters.simulated import node_faults, op_history, scheduler
+from backends.clusters.simulated import node_faults, op_history, power_button, scheduler
+from backends.clusters.simulated.op_history import MONITOR, NOT_RUNNING
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
 from backends.clusters.simulated.state import Activity, Guest, Stage, State
+from backends.model.cluster import Failure
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker.xml import number
 
@@ -73,7 +75,9 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
 
 def step(state: State, seconds: float) -> None:
     """Let that much time pass for every activity."""
-    for guest in state.guests.values():
+    for guest in state.all_guests.values():
+        if guest.shutdown_left_s is not None:
+            _continue_shutdown(state, guest, seconds)
         if guest.orphaned_copy is not None:
             _continue_orphaned_copy(state, guest, guest.orphaned_copy, seconds)
     if not state.busy:
@@ -93,6 +97,37 @@ def step(state: State, seconds: float) -> None:
             _arrive(state, guest, activity)
         elif activity.left_s <= 0:
             _next(state, guest, activity)
+
+
+def _continue_shutdown(state: State, guest: Guest, seconds: float) -> None:
+    nodes = [node for node in guest.runs_on if state.hosts[node].alive]
+    if not nodes:
+        guest.shutdown_left_s = None
+        return
+    has_finished = power_button.advance(guest, seconds)
+    is_awaited = guest.activity is not None and guest.activity.stage is Stage.STOP
+    if has_finished and not is_awaited:
+        end_domain(state, guest, nodes[0])
+
+
+def end_domain(state: State, guest: Guest, node: str) -> None:
+    """End the domain. If Pacemaker is not stopping it, its copy or its next monitor fails."""
+    guest.orphaned_copy = guest.shutdown_left_s = None
+    guest.paused = False
+    state.touch(guest)
+    if others := {*guest.runs_on} - {node}:
+        guest.run_on(others)
+    elif guest.activity is not None and guest.activity.stage is Stage.STOP:
+        guest.activity.left_s = 0.0
+    elif guest.host is None or not guest.is_probed or guest.id not in state.guests:
+        guest.host, guest.found_on = None, ()
+    else:
+        guest.run_on(())
+        state.unsettled = True
+        guest.failed |= not (guest.maintenance or state.maintenance)
+        if guest.failed and guest.activity is None:
+            state.failures.append(Failure(guest.id, node, MONITOR, NOT_RUNNING, "", state.now))
+        fail_migration(state, guest, 1, 4, f"{guest.domain}: live migration failed: 1")
 
 
 def _links(state: State) -> Counter[str]:
@@ -167,10 +202,21 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         return  # It stays requested, and the scheduler may still decide otherwise.
     elif activity.kind is ActionKind.START:
         _start(state, guest, activity)
-    elif activity.source is not None:
+    elif activity.source is not None and not _waits_for_slow_dependent(state, guest):
         guest.orphaned_copy = None
         op_history.cancel_monitor(guest, activity.source)
-        _enter(state, guest, activity, Stage.STOP, state.random.uniform(1.5, 3.0))
+        _enter(state, guest, activity, Stage.STOP, power_button.begin_stop(state, guest))
+
+
+def _waits_for_slow_dependent(state: State, guest: Guest) -> bool:
+    """VMs stop in the reverse of their order. That is left out for those that take only seconds."""
+    for vm in state.busy:
+        other = state.guests[vm]
+        if other.shutdown_s is None or guest.id not in other.after or other.activity is None:
+            continue
+        if other.activity.kind is ActionKind.STOP:
+            return True
+    return False
 
 
 def _has_earlier_copy(state: State, activity: Activity) -> bool:
@@ -370,6 +416,7 @@ def _stopped(state: State, guest: Guest, activity: Activity, source: str) -> Non
         _fail_stop(state, guest, source)
         return
     op_history.record_result(state, guest, source, "stop")
+    guest.shutdown_left_s = None  # The agent destroys a guest that has not finished.
     guest.found_on = tuple(n for n in guest.found_on if n not in (guest.host, guest.half_on))
     guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
     target = activity.target
@@ -388,6 +435,7 @@ def _start(state: State, guest: Guest, activity: Activity) -> None:
     activity.source = None
     if target not in guest.found_on:
         guest.boots += 1
+        guest.shutdown_left_s, guest.booted_at = None, state.now + guest.boot_s
     guest.host = target
     guest.run_on({*guest.found_on, target})
     guest.started_with = guest.parameters

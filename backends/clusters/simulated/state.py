@@ -233,6 +233,15 @@ class Guest(Struct):
     has recorded."""
     paused: bool = False
     pause_reason: PauseReason = PauseReason.USER
+    shutdown_s: float | None = None
+    """How long it takes to obey its power button. `None`: a few seconds. `math.inf`: never."""
+    shutdown_left_s: float | None = None
+    """What remains of that time, once it has noticed the button."""
+    clean_boot: int | None = None
+    """The last of its `boots` that it has ended by a complete shutdown."""
+    boot_s: float = 0.0
+    booted_at: float = 0.0
+    """How long it boots after a start, and until when. Meanwhile it misses its power button."""
     failed: bool = False
     blocked: bool = False
     half_on: str | None = None

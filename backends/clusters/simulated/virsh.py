@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import operations
-from backends.clusters.simulated.op_history import MONITOR, NOT_RUNNING
+from backends.clusters.simulated import operations, power_button
 from backends.clusters.simulated.probes import config_file
 from backends.clusters.simulated.state import Guest, Host, MiB, Stage, State
-from backends.model.cluster import Failure
 
 _FAILED = 1
 
@@ -31,7 +29,8 @@ def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
         return _no("failed to connect to the hypervisor")
     state.touch(guest)
     if verb == "destroy":
-        return _destroy(state, guest, host.name)
+        operations.end_domain(state, guest, host.name)
+        return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())
     return _VERBS[verb](state, guest, arguments)
 
 
@@ -63,32 +62,25 @@ def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
     return CommandResult(0)
 
 
-def _destroy(state: State, guest: Guest, node: str) -> CommandResult:
-    """End the domain. If Pacemaker is not stopping it, its copy or its next monitor fails."""
-    guest.orphaned_copy = None
-    if others := {*guest.runs_on} - {node}:
-        guest.run_on(others)
-    elif guest.activity is not None and guest.activity.stage is Stage.STOP:
-        guest.activity.left_s = 0.0
-    elif guest.host is None or not guest.is_probed or guest.id not in state.guests:
-        guest.host, guest.found_on = None, ()
-    else:
-        guest.run_on(())
-        state.unsettled = True
-        guest.failed |= not (guest.maintenance or state.maintenance)
-        if guest.failed and guest.activity is None:
-            state.failures.append(Failure(guest.id, node, MONITOR, NOT_RUNNING, "", state.now))
-        operations.fail_migration(state, guest, 1, 4, f"{guest.domain}: live migration failed: 1")
-    return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())
+def _shutdown(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
+    if guest.paused:
+        return _no("Requested operation is not valid: domain is not running")
+    power_button.press(state, guest)
+    power_button.update_stop(state, guest)
+    return CommandResult(0, f"Domain '{guest.domain}' is being shutdown\n".encode())
 
 
-def _suspend(_state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
+def _suspend(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
     guest.paused, guest.cpu_percent = True, 0
+    power_button.update_stop(state, guest)
     return CommandResult(0, f"Domain '{guest.domain}' suspended\n".encode())
 
 
-def _resume(_state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
+def _resume(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
+    if not guest.paused:
+        return _no("Requested operation is not valid: domain is already running")
     guest.paused = False
+    power_button.update_stop(state, guest)
     return CommandResult(0, f"Domain '{guest.domain}' resumed\n".encode())
 
 
@@ -108,6 +100,7 @@ def _speed(_state: State, guest: Guest, arguments: list[str]) -> CommandResult:
 
 _VERBS: Mapping[str, Callable[[State, Guest, list[str]], CommandResult]] = {
     "domjobabort": _abort,
+    "shutdown": _shutdown,
     "suspend": _suspend,
     "resume": _resume,
     "migrate-setmaxdowntime": _max_downtime,

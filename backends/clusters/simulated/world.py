@@ -214,6 +214,10 @@ class World:
         """Cut the node's power."""
         node_faults.kill(self.state, node)
 
+    def cut_power(self) -> None:
+        """Cut the power of all nodes at once."""
+        node_faults.cut_power(self.state)
+
     def boot(self, node: str) -> None:
         """Switch a killed node on again."""
         node_faults.boot(self.state, node)
