@@ -17,7 +17,7 @@ from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Command, Edit
 from backends.model.quoting import escaped
 from backends.model.replace import replace
-from backends.model.shutdown import SHUTDOWN, NodeMark, format_mark
+from backends.model.shutdown import SHUTDOWN, NodeMark
 from backends.model.vm_settings import Options
 
 MAINTENANCE = "maintenance"
@@ -378,9 +378,8 @@ def power_off_node(node: str, words: Sequence[str]) -> Command:
 
 
 def mark_for_shutdown(mark: NodeMark) -> Command:
-    value = format_mark(dict(mark.units)) or "pacemaker=unknown"
     purpose = f"remember the cluster services of {mark.node}"
-    return set_node_attribute(mark.node, SHUTDOWN, value, purpose)
+    return set_node_attribute(mark.node, SHUTDOWN, mark.text, purpose)
 
 
 def unmark_for_shutdown(node: str) -> Command:

@@ -27,7 +27,7 @@ def list_held_down(state: State) -> list[str]:
     return [
         guest.id
         for guest in state.guests.values()
-        if is_held(state, guest) and guest.target_role != "Stopped"
+        if is_held(state, guest) and guest.target_role not in ("Stopped", "stopped")
         if get_boot(state, guest) is None
     ]
 

@@ -79,7 +79,9 @@ def _primitive(
 
 
 def _is_disabled(state: State, *names: str | None) -> bool:
-    return any(state.meta.get(name or "", {}).get("target-role") == "Stopped" for name in names)
+    return any(
+        state.meta.get(name or "", {}).get("target-role", "").lower() == "stopped" for name in names
+    )
 
 
 def has_to_stop(state: State, guest: Guest) -> bool:

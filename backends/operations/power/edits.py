@@ -11,7 +11,7 @@ from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
-from backends.model.shutdown import SHUTDOWN, ResourceMark
+from backends.model.shutdown import SHUTDOWN, STOPPED_BY_SHUTDOWN, NodeMark, ResourceMark, Stamp
 from backends.model.text import some_of
 from backends.operations.change.proofs import is_stopped_role
 from backends.operations.change.resources import ROLE
@@ -76,34 +76,126 @@ def _list_due_services(cluster: Cluster) -> Iterator[Resource]:
             yield each
 
 
-def stop_vms(cluster: Cluster, owner: Record) -> Write:
+def stop_vms(
+    cluster: Cluster,
+    owner: Record,
+    *,
+    until: str = "",
+    starts_by_itself: bool = False,
+    vms: Collection[VM] | None = None,
+) -> Write:
     """Disable all VMs in one transition, in which their orders hold and none migrates. The other
-    resources are marked now too, because some of them stop with a VM."""
-    vms, marked = list_due_vms(cluster), {each.resource for each in cluster.shutdown.resources}
+    resources are marked now too, because some of them stop with a VM. Earlier marks are renewed.
+    `vms`: by default those that Pacemaker can stop."""
+    vms = list_due_vms(cluster) if vms is None else vms
+    if not vms and cluster.stale_pacemaker():
+        return ()
+    stamp = _choose_stamp(cluster, owner, until, starts_by_itself, vms)
+    marked = {each.resource for each in cluster.shutdown.resources}
+    services = [each for each in _list_due_services(cluster) if vms or each.id in marked]
     edits = (
-        *_mark(cluster, owner, (*vms, *_list_due_services(cluster)) if vms else ()),
-        *(commands.set_meta(vm.id, ROLE, "Stopped") for vm in vms),
+        *_renew_marks(cluster, stamp),
+        *_mark(cluster, stamp, (*vms, *services)),
+        *(commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
         *(commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
     )
     return _join("stop the VMs, and remember where they ran", edits)
 
 
-def stop_services(cluster: Cluster, owner: Record) -> Write:
+def stop_services(
+    cluster: Cluster, owner: Record, *, until: str = "", starts_by_itself: bool = False
+) -> Write:
     due = [*_list_due_services(cluster)]
-    stops = (commands.set_meta(each.id, ROLE, "Stopped") for each in due)
-    return _join("stop storage and all other resources", (*_mark(cluster, owner, due), *stops))
+    marks = _mark(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
+    stops = (commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
+    return _join("stop storage and all other resources", (*marks, *stops))
 
 
-def _mark(cluster: Cluster, owner: Record, enabled: Iterable[VM | Resource]) -> Iterator[Command]:
-    """Mark these resources. An earlier mark keeps its nodes, unless its VM runs again."""
+def mark_nodes(
+    cluster: Cluster,
+    found: Iterable[NodeMark],
+    owner: Record,
+    *,
+    until: str = "",
+    starts_by_itself: bool = False,
+) -> list[Command]:
+    """Return a command for each node whose mark lacks something. `found`: the nodes as they are."""
+    if cluster.stale_pacemaker():
+        return []
+    stamp = _choose_stamp(cluster, owner, until, starts_by_itself)
+    due = []
+    for each in found:
+        earlier = cluster.shutdown.node(each.node)
+        mark = replace(each, stamp=stamp)
+        if earlier is not None:
+            # An earlier run may have disabled Pacemaker and stopped guests.
+            units = earlier.units if earlier.was_enabled or not each.units else each.units
+            guests = tuple(dict.fromkeys((*earlier.guests, *each.guests)))
+            mark = replace(mark, units=units, guests=guests)
+        if mark != earlier and each.node not in cluster.shutdown.unreadable:
+            due.append(commands.mark_for_shutdown(mark))
+    return due
+
+
+def _choose_stamp(
+    cluster: Cluster, owner: Record, until: str, starts_by_itself: bool, due: Collection[VM] = ()
+) -> Stamp:
+    """Return a new stamp, or that of the shutdown which this run continues."""
+    marks, earlier = cluster.shutdown, cluster.shutdown.stamp
+    new = Stamp(owner.by, owner.since, until, starts_by_itself, _list_absent(cluster))
+    if not earlier.since and not marks.resources:
+        return new
+    if earlier.is_resumed or due or list_due_vms(cluster):
+        return new
+    if starts_by_itself and not marks.starts_by_itself:
+        return earlier  # An operator has shut the cluster down, and decides when it starts.
+    if marks.starts_by_itself and owner.since > earlier.since:
+        return replace(new, absent=earlier.absent)  # This ends a start that has written nothing.
+    return earlier if marks.starts_by_itself else replace(earlier, until=until or earlier.until)
+
+
+def _list_absent(cluster: Cluster) -> tuple[str, ...]:
+    """Return the nodes that are outside the cluster, unless a shutdown has taken them out."""
+    marks = cluster.shutdown.nodes
+    awaited = {m.node for m in marks if m.node not in m.stamp.absent and not m.stamp.is_resumed}
+    # An unclean node has not left on purpose: its battery was probably the first to run out.
+    outside = (node.name for node in cluster.nodes if node.state in LOST and not node.unclean)
+    return tuple(name for name in outside if name not in awaited)
+
+
+def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
+    """Renew the marks of stopped resources, and remove those that no longer apply."""
+    for name in list_stopped_on_purpose(cluster):
+        yield commands.delete_meta(name, SHUTDOWN)
+        yield commands.end_start_preference(name)
+    for mark in list_disabled(cluster).values():
+        waits_for_operator = not mark.stamp.starts_by_itself and not mark.stamp.is_resumed
+        if not (stamp.starts_by_itself and waits_for_operator):
+            yield from _restamp(cluster, mark, stamp)
+
+
+def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Command]:
+    if mark.stamp == stamp:
+        return
+    yield commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
+    if not mark.is_numbered and mark.resource in list_disabled(cluster):
+        yield commands.set_meta(mark.resource, ROLE, STOPPED_BY_SHUTDOWN)
+
+
+def _mark(cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]) -> Iterator[Command]:
+    """Mark these resources. An earlier mark keeps its nodes, unless its resource runs again."""
     marks = {each.resource: each for each in cluster.shutdown.resources}
     promotions = list_promoted(cluster)
+    # Services follow their VMs, so their places mean little while some VMs are shut down.
+    is_all_started = not list_disabled(cluster)
     for each in enabled:
-        new = ResourceMark(each.id, by=owner.by, since=owner.since)
-        mark = replace(marks.get(each.id, new), role=each.own_target_role)
+        if each.id in cluster.shutdown.unreadable:
+            continue
+        mark = marks.get(each.id, ResourceMark(each.id))
+        mark = replace(mark, role=each.own_target_role, stamp=stamp, is_numbered=True)
         if isinstance(each, VM):
             mark = replace(mark, nodes=(each.node,) if each.node else mark.nodes)
-        elif each.id not in marks:
+        elif each.id not in marks or (is_all_started and each.roles):
             promoted = tuple(node for name, node in promotions if name == each.id)
             mark = replace(mark, nodes=tuple(dict(each.roles)), promoted=promoted)
         if mark != marks.get(each.id):
@@ -112,17 +204,26 @@ def _mark(cluster: Cluster, owner: Record, enabled: Iterable[VM | Resource]) -> 
 
 def list_disabled(cluster: Cluster) -> dict[str, ResourceMark]:
     """Return the marks of the resources that the shutdown still keeps stopped."""
-    return {
-        mark.resource: mark
-        for mark in cluster.shutdown.resources
-        if (found := cluster.vm(mark.resource) or cluster.resource(mark.resource))
-        if is_stopped_role(found.own_target_role)
-    }
+    marks = cluster.shutdown.resources
+    return {m.resource: m for m in marks if m.has_set(_read_role(cluster, m.resource))}
+
+
+def list_stopped_on_purpose(cluster: Cluster) -> list[str]:
+    """Return the marked resources that somebody has disabled since the shutdown."""
+    disabled = list_disabled(cluster)
+    others = (m.resource for m in cluster.shutdown.resources if m.resource not in disabled)
+    return [name for name in others if is_stopped_role(_read_role(cluster, name))]
+
+
+def _read_role(cluster: Cluster, name: str) -> str | None:
+    found = cluster.vm(name) or cluster.resource(name)
+    return found.own_target_role if found else None
 
 
 def list_homes(cluster: Cluster) -> dict[str, str]:
-    """Return the node of each VM that ran before the shutdown."""
-    marks = cluster.shutdown.resources
+    """Return the node of each VM that ran before the shutdown, and is meant to run again."""
+    unwanted = list_stopped_on_purpose(cluster)
+    marks = (each for each in cluster.shutdown.resources if each.resource not in unwanted)
     return {m.resource: m.nodes[0] for m in marks if m.nodes and cluster.vm(m.resource)}
 
 

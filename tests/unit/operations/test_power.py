@@ -80,7 +80,9 @@ def test_repeated_shutdown_does_not_forget_where_stopped_resources_ran():
     cluster = with_resources(with_vm(HEALTHY, **STOPPED), service("fs"))
     marks = ResourceMark("web1", ("alpha",)), ResourceMark("fs", ("alpha",))
     write = edits.stop_vms(marked(cluster, *marks), OWNER)
-    assert {*meta_changed_by(each for each in write if SHUTDOWN in each.argv)} == {"db"}
+    texts = {each.meaning.resources[0]: str(each) for each in write if SHUTDOWN in each.argv}
+    assert "nodes=alpha " in texts["web1"]
+    assert "nodes=alpha " in texts["fs"]
 
 
 def test_start_leaves_a_vm_that_somebody_has_enabled_where_it_is():
@@ -185,7 +187,7 @@ def test_disks_are_examined_once_their_storage_runs(storage, needs_promotion, is
 @pytest.mark.parametrize(("parent", "is_placed"), [(None, True), ("clone", False)])
 def test_service_starts_where_it_ran_unless_it_is_cloned(parent, is_placed):
     cluster = with_resources(
-        HEALTHY, CLONE, service("fs", parent=parent, own_target_role="Stopped")
+        HEALTHY, CLONE, service("fs", parent=parent, own_target_role="stopped")
     )
     write = edits.start_services(marked(cluster, ResourceMark("fs", ("bravo",))))
     assert any("bravo" in str(each) for each in write) is is_placed

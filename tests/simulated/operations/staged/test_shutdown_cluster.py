@@ -78,7 +78,7 @@ async def test_cluster_that_cannot_stop_its_vms_is_left_alone(backend, context, 
 @pytest.mark.parametrize("action", [Action(ActionKind.FENCE, "bravo"), MIGRATE, START], ids=str)
 async def test_stops_that_would_fence_a_node_or_place_a_vm_are_refused(backend, context, action):
     await require_refusal(
-        context, lambda: backend.predict_also("Stopped", action), f"would {action}"
+        context, lambda: backend.predict_also("stopped", action), f"would {action}"
     )
 
 

@@ -95,7 +95,7 @@ async def test_vms_that_the_plan_did_not_show_are_not_started(backend, context):
 @pytest.mark.parametrize(("at_once", "started"), [(1, 1), (3, 3)])
 async def test_start_gives_way_to_a_new_shutdown(backend, context, at_once, started):
     def disable_all(cluster):
-        vms = (replace(vm, own_target_role="Stopped") for vm in cluster.vms)
+        vms = (replace(vm, own_target_role="stopped") for vm in cluster.vms)
         return replace(cluster, vms=tuple(vms))
 
     backend.show(disable_all)
