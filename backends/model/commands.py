@@ -512,6 +512,25 @@ def power_off(domain: str, node: str) -> Command:
     )
 
 
+def press_power_button(domain: str, node: str) -> Command:
+    return Command((*VIRSH, "shutdown", "--domain", domain), f"ask {domain} to shut down", node)
+
+
+def resume_guest(domain: str, node: str) -> Command:
+    """Let a paused guest run. Never use it on one half of a migration: it would run twice."""
+    return Command((*VIRSH, "resume", "--domain", domain), f"resume {domain}", node)
+
+
+def wake_guest(domain: str, node: str) -> Command:
+    return Command((*VIRSH, "dompmwakeup", "--domain", domain), f"wake {domain} up", node)
+
+
+def leave_lockspace(lockspace: str, node: str) -> Command:
+    """Leave a lockspace of sanlock. That kills each guest that has a lease in it."""
+    purpose = f"leave sanlock's lockspace {lockspace.partition(':')[0]} on {node}"
+    return Command(("sanlock", "client", "rem_lockspace", "-s", lockspace), purpose, node)
+
+
 def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
     return Command(
         (*VIRSH, "migrate-setmaxdowntime", domain, str(downtime_ms)),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -27,6 +28,8 @@ class Session(Struct, frozen=True):
     connect_past: ConnectPast
     options: Options = field(default_factory=Options)
     is_demo: bool = False
+    began: float = field(default_factory=lambda: time.monotonic())
+    """When the program started."""
 
     def prepare(self) -> Target:
         """Read the configuration, start the log, and set the time limits.

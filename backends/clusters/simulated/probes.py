@@ -285,6 +285,18 @@ def _running_domains(state: State, host: Host, _probe: Probe) -> str:
     return _lines(state.domains_on(host.name))
 
 
+def _halted_domains(state: State, host: Host, _probe: Probe) -> str:
+    active = state.domains_on(host.name)
+    paused = (each for each in state.all_guests.values() if each.paused and each.domain in active)
+    return _lines([f"paused (user)\t{each.domain}" for each in paused])
+
+
+def _destroyed_domains(state: State, _host: Host, probe: Probe) -> str:
+    asked = shlex.split(probe.script)[4:]
+    ended = (g for g in state.all_guests.values() if g.domain in asked and not g.runs_on)
+    return _lines([each.domain for each in ended if each.clean_boot != each.boots])
+
+
 def _none_defined(_state: State, _host: Host, _probe: Probe) -> str:
     return "\n#autostart\n\n"
 
@@ -478,6 +490,8 @@ _ANSWERS: Mapping[str, Answer] = {
     "pause": _allowed_pause,
     "guest sample": _guest_sample,
     "running domains": _running_domains,
+    "halted domains": _halted_domains,
+    "destroyed domains": _destroyed_domains,
     "running guests": _running_guests,
     "link speeds": _link_speeds,
     "memory": _memory,

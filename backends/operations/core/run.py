@@ -330,11 +330,16 @@ class Run(Sender, frozen=True, kw_only=True):
         return verdict.actions
 
     async def during_copy(
-        self, commands: Commands, stage: Stage, *, check: Check | None = None
+        self,
+        commands: Commands,
+        stage: Stage,
+        *,
+        check: Check | None = None,
+        taken_back: TakenBack = lambda _: (),
     ) -> None:
-        """Journal and send at once. Only for what cannot wait: a hold, and the end of one that
-        keeps a guest down. Raises what `Writer.send` raises."""
-        write = partial(self._rescue, commands, stage, check, is_urgent=True)
+        """Journal and send at once. Only for what cannot wait: a hold, the end of one that keeps
+        a guest down, and a shutdown with a deadline. Raises what `Writer.send` raises."""
+        write = partial(self._rescue, commands, stage, check, taken_back, is_urgent=True)
         await self._retry_after_errors(write, commands, stage)
 
     async def after_copy(
@@ -343,11 +348,17 @@ class Run(Sender, frozen=True, kw_only=True):
         """Send a later step of a rescue, which simulates it itself. Wait only for the
         copies that a change would turn into a restart. The migrations that `check` foresees get
         their safeguards. Raises what `Writer.send` raises."""
-        write = partial(self._rescue, commands, stage, check, is_urgent=False)
+        write = partial(self._rescue, commands, stage, check, lambda _: (), is_urgent=False)
         await self._retry_after_errors(write, commands, stage)
 
     async def _rescue(
-        self, commands: Commands, stage: Stage, check: Check | None, *, is_urgent: bool
+        self,
+        commands: Commands,
+        stage: Stage,
+        check: Check | None,
+        taken_back: TakenBack,
+        *,
+        is_urgent: bool,
     ) -> None:
         def may_write(cluster: Cluster) -> bool:
             return is_urgent or not has_fragile_copy(cluster)
@@ -366,8 +377,9 @@ class Run(Sender, frozen=True, kw_only=True):
                     await self.let_migrations_begin(partial(is_fragile, self.cluster))
                     await self.backend.refresh()
                 self._supervise(wanted, actions, safeguards)
+                spent = [*taken_back(self.cluster)]
                 if await self._commit(
-                    baseline, is_valid, wanted, guards, self.safeguards, (), stage
+                    baseline, is_valid, wanted, guards, self.safeguards, spent, stage
                 ):
                     return
         raise _restless()

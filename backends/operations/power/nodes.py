@@ -110,8 +110,12 @@ async def order_nodes(backend: Backend, names: Sequence[str]) -> tuple[list[list
     nodes = {found: name for name, found in (await boot_ids(backend, names)).items() if found}
     entry = nodes.get(await backend.entry_boot_id() or "")
     own = nodes.get(backend.own_boot_id() or "")
+    return group_nodes(names, entry, own), own
+
+
+def group_nodes(names: Sequence[str], entry: str | None, own: str | None) -> list[list[str]]:
     last = [*dict.fromkeys(filter(None, (entry, own)))]
-    return [[name for name in names if name not in last], *([name] for name in last)], own
+    return [[name for name in names if name not in last], *([name] for name in last)]
 
 
 async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -> str | None:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import shlex
+import time
 from functools import partial
 
 import click
 
 from backends.model.durations import duration_s
+from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
+from backends.operations.power.deadline.outcome import Outcome
+from backends.operations.power.deadline.proposal import propose_in_time
 from backends.operations.power.options import POWER_OFF, Depth, ShutdownOptions
 from backends.operations.power.shutdown import propose_shutdown
 from tui.cli.formats.proposal import actions_document
@@ -68,6 +72,10 @@ def shutdown_cluster(
     The cluster remembers what ran where, for `vmferry start-cluster`. The shutdown ends early at a
     guest that Pacemaker cannot stop, or at storage that needs steps of its own. It can be
     interrupted and repeated.
+
+    With --within, nothing ends it early. It aborts migrations, shuts down the guests that Pacemaker
+    will not stop, and goes on past a silent node. Guests that still run when their time is up are
+    forced off. TIME counts from the confirmation, or with --yes from the start of the command.
     """
     try:
         words = tuple(shlex.split(command))
@@ -78,8 +86,36 @@ def shutdown_cluster(
     within_s = None if within is None else duration_s(within)
     usual_depth = Depth.STORAGE if within_s is None else Depth.NODES
     depth = Depth[until.upper()] if until else usual_depth
-    body = partial(_shut_down, ShutdownOptions(depth, words, storage_prepared, within_s))
-    return invoke(session, given, "shutdown-cluster", body, accepts_shutdown=True)
+    options = ShutdownOptions(depth, words, storage_prepared, within_s)
+    connect = partial(invoke, session, given, "shutdown-cluster", accepts_shutdown=True)
+    if within_s is None or given.dry_run:
+        return connect(partial(_shut_down, options))
+    if not given.yes:
+        return connect(partial(_shut_down_in_time, options), within_s=within_s)
+    left_s = session.began + within_s - time.monotonic()
+    body = partial(_shut_down_in_time, replace(options, began=session.began))
+    # The caller needs the rest of the time to power off a node that cannot reach the cluster.
+    return connect(body, wait_s=left_s / 2, within_s=left_s * 2 / 3)
+
+
+async def _shut_down_in_time(options: ShutdownOptions, cli: Invocation) -> None:
+    """Leave interrupted operations alone: finishing one takes time, and can be refused."""
+    outcome = Outcome()
+    proposal = await propose_in_time(cli.context, options, outcome)
+    cluster = cluster_subject(cli.backend)
+
+    def state() -> dict[str, object]:
+        return {
+            **cluster.state(),
+            "forced": outcome.forced,
+            "still_running": outcome.still_running,
+            "silent_nodes": outcome.silent_nodes,
+        }
+
+    document = {"until": options.depth.name.lower(), **actions_document(proposal)}
+    subject = replace(cluster, state=state)
+    # This gives no advice, because the signal may come from a run that powers this node off.
+    await cli.offer(proposal, document, subject, left_behind=lambda _: f"interrupted: {outcome}")
 
 
 async def _shut_down(options: ShutdownOptions, cli: Invocation) -> None:

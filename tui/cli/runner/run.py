@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -116,10 +117,12 @@ def invoke(
     *,
     accepts_shutdown: bool = False,
     wait_s: float = 0,
+    within_s: float | None = None,
 ) -> int:
     """Run the body of a command on its cluster. Raises `Refused` if it may not write.
 
     `accepts_shutdown`: see `Backend`. `wait_s`: how long to wait for a host that is booting.
+    `within_s`: the time that is left for a command with a deadline, which needs no Pacemaker.
     """
     target = session.prepare()
     if target.read_only and not given.dry_run:
@@ -133,9 +136,15 @@ def invoke(
 
     async def connected() -> None:
         printer = ProgressPrinter(as_json=given.as_json, verbose=given.verbose)
-        await _open(context.backend, printer, wait_s)
         try:
-            await context.backend.with_domains()
+            async with asyncio.timeout(within_s):
+                await _open(context.backend, printer, wait_s)
+        except TimeoutError:
+            raise TimedOut("no node has answered in time", fix="nothing was changed") from None
+        try:
+            with suppress(TimeoutError):  # The files of the domains may be on storage that hangs.
+                async with asyncio.timeout(within_s and within_s / 20):
+                    await context.backend.with_domains()
             await body(Invocation(context, printer, given, target))
         finally:
             await context.backend.close()
