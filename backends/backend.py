@@ -315,6 +315,7 @@ class Backend(ABC):
             async with asyncio.timeout(within_s):
                 async for cluster in self.states():
                     is_asking = any(each.life is Life.NOT_ASKED for each in cluster.records)
+                    is_asking = is_asking or _is_power_undecided(cluster)
                     if not is_asking and not any(map(_expected, cluster.nodes)):
                         return cluster
         reason = f"it has not answered within {within_s:g} s"
@@ -492,6 +493,16 @@ def _with_reason(node: Node, reason: str) -> Node:
     if libvirt.state is not HypervisorState.UNKNOWN or libvirt.reason is not None:
         return node
     return replace(node, hypervisor=replace(libvirt, reason=reason))
+
+
+def _is_power_undecided(cluster: Cluster) -> bool:
+    """Return whether answers about a shutdown are still to come. Its nodes may have left the
+    cluster, and still run guests."""
+    if not cluster.shutdown:
+        return False
+    libvirts = (node.hypervisor for node in cluster.nodes if node.kind is not NodeKind.GUEST)
+    is_asked = any(e.state is HypervisorState.UNKNOWN and e.reason is None for e in libvirts)
+    return is_asked or cluster.power_runs is None
 
 
 def _expected(node: Node) -> bool:

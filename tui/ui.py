@@ -11,10 +11,13 @@ from textual.screen import Screen
 from backends.model.cluster import CibVersion
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Make, Then
-from tui.dialogs.notice import Dialog, Shown
+from tui.dialogs.notice import Dialog, Shown, fold_notice
 from tui.messages import Finished, Notice, Redraw
 from widgets.base.text import escape_control
 
+_TOAST_CELLS = 60
+_BESIDE_TOAST = 13
+"""The lines for the status, the tasks, and a notice's title and padding."""
 _ERROR_S = 40.0
 """How long an error is shown, in seconds."""
 _DONE, _PARTLY = "Done", ("Partly done", "Partly undone")
@@ -100,7 +103,8 @@ class ScreenInterface:
     def show_error(self, heading: str, text: Content) -> None:
         """A dialog would open by itself, and take the keys that were meant for the board. The event
         stays unread, and has the same text."""
-        lines = (line for line in text.plain.splitlines() if line.strip())
+        width, height = self._screen.app.size
+        lines = fold_notice(text.plain, min(_TOAST_CELLS, width) - 4, height - _BESIDE_TOAST)
         self._screen.notify(
             "\n".join(lines),
             title=f"{heading} · Esc closes",

@@ -115,4 +115,4 @@ def describe_use(memory: Memory) -> str:
         "?" if free is None else f"{100 - 100 * free / memory.total:.0f}"
         for free in (memory.free, memory.free_after)
     )
-    return f"{before}→{after}%"
+    return f"{before}% now" if memory.free_after is None else f"{before}→{after}%"

@@ -28,6 +28,7 @@ from backends.model.cluster import (
 )
 from backends.model.explanation import INFINITY, Place, PlacementReasons
 from backends.model.failures import cite
+from backends.model.power import Power
 from backends.model.text import all_of
 
 _NOT_SIMPLY_RUNNING = {
@@ -69,8 +70,12 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
     return PlacementReasons(vm.id, text, (*rules, *_here(vm.node, places)), places)
 
 
-def of_node(cluster: Cluster, node: Node) -> PlacementReasons:
+def of_node(cluster: Cluster, node: Node, power: Power | None = None) -> PlacementReasons:
     """The state of a node, and what keeps VMs from it."""
+    if power is not None and power.is_at_rest:
+        state = power.describe_node(node.name) or node_state_text(node.state)
+        reason = "no VM runs there until the cluster has been started"
+        return PlacementReasons(node.name, f"{node.name} is {state}", (reason,))
     there = sum(vm.node == node.name for vm in cluster.vms)
     text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
     closed = why_no_vm_starts(node.state)

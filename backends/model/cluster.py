@@ -474,6 +474,8 @@ class Cluster:
     records: tuple[Record, ...] = ()
     """What operations of vmferry have set for a while."""
     shutdown: Shutdown = NO_SHUTDOWN
+    power_runs: tuple[str, ...] | None = ()
+    """Those of `POWER_RUNS` that have a heartbeat; `None` until a node has been asked."""
     stale: tuple[StaleSource, ...] = ()
     history_position: HistoryPosition | None = None
     """Where in the history a past state is; `None` for the present."""

@@ -6,15 +6,18 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.power import POWER_RUNS
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
+from backends.operations.core.life import SignOfLife
 from backends.operations.core.losses import URGENT_WITHIN_S, find_losses, require_accepted
 from backends.operations.core.outcome import describe_news
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.power.journal import DOING
 from backends.operations.rescue.supervision import protect_permanently, supervise
 from backends.operations.rescue.supervisor import start_operation
 
@@ -37,7 +40,7 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
             report(progress)
 
     try:
-        async with safe_path(proposal, consent, hold_result) as run:
+        async with _announce_power_run(proposal), safe_path(proposal, consent, hold_result) as run:
             await proposal.run(proposal, run)
             has_ended = True
     except WorkflowFailed as harm:
@@ -54,6 +57,19 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     for last in result:
         news = describe_news({last.vm: last.node} if last.node else {}, backend.cluster)
         report(replace(last, text=f"{news[0]}; {_describe_past(last)}" if news else last.text))
+
+
+@asynccontextmanager
+async def _announce_power_run(proposal: AnyProposal) -> AsyncIterator[None]:
+    """Let every vmferry see that a shutdown or a start of the cluster is still running."""
+    backend = proposal.context.backend
+    name = next((name for name in POWER_RUNS if DOING[name] == proposal.doing), None)
+    if name is None or backend.writer is None:
+        yield
+        return
+    async with SignOfLife(backend, name) as life:
+        life.show_in_background()
+        yield
 
 
 def _describe_past(result: Progress) -> str:

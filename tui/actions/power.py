@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from backends.analysis.health.power import START_KEY
+from backends.analysis.power.state import list_hosts, observe_power
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.operations.power.options import Depth, ShutdownOptions
@@ -11,6 +13,7 @@ from backends.operations.power.start import StartOptions, propose_start
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import Choices, Confirmation
 from tui.dialogs.proposal import proposal_dialog
+from tui.session.power import PowerService
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -27,12 +30,14 @@ START_CLUSTER = ActionSpec(
     "Start the cluster",
     "Start Pacemaker, storage and the VMs that ran before the cluster was shut down",
     Scope.CLUSTER,
+    key=START_KEY,
     command="start-cluster",
 )
 
 
 class _PowerAction:
-    def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
+    def __init__(self, runner: ActionRunner, queue: QueueService, power: PowerService) -> None:
+        self._power = power
         self._runner = runner
         self._queue = queue
 
@@ -42,10 +47,13 @@ class _PowerAction:
 
 class ShutdownAction(_PowerAction):
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return True
+        return self._power.action is None
 
     def begin(self, chosen: Selection) -> None:
-        choices = Choices()
+        # A repetition goes as far as the first attempt was meant to.
+        stamp = self._runner.backend.cluster.shutdown.stamp
+        goes_further = stamp.until in ("pacemaker", "nodes") and not stamp.is_resumed
+        choices = Choices(stamp.until.upper()) if goes_further else Choices()
 
         async def make(_variant: int) -> Confirmation:
             self._queue.require_free(alone=True)
@@ -59,21 +67,29 @@ class ShutdownAction(_PowerAction):
             ]
             if proposal.plan.serves_storage:
                 switches.append(choices.switch("prepared", "w", "the nodes' storage is prepared"))
-            return proposal_dialog(proposal, self._runner.start, switches)
+            return proposal_dialog(proposal, self._power.carry_out, switches)
 
         self._runner.propose(SHUT_DOWN_CLUSTER.label, make)
 
 
 class StartAction(_PowerAction):
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return bool(cluster.shutdown)
+        return bool(cluster.shutdown) and not cluster.power_runs and self._power.action is None
 
     def begin(self, chosen: Selection) -> None:
-        without = Choices()
+        """Propose a start. One that replaces a waiting start leaves out the silent nodes."""
+        now = self._runner.backend.cluster
+        awaited, power = self._power.list_awaited(now), observe_power(now)
+        silent = [name for name in awaited if power and name in power.silent_nodes]
+        if awaited and len(silent) == len(list_hosts(now)):
+            self._runner.warn("No node answers yet, so the start cannot go on without some.")
+            return
+        without = Choices(*silent)
 
         async def make(_variant: int) -> Confirmation:
-            self._queue.require_free(alone=True)
             cluster = self._runner.backend.cluster
+            if not (awaited and self._power.is_starting):
+                self._queue.require_free(alone=True)
             outside = list_outside(cluster, list_expected_nodes(cluster))
             options = StartOptions(without=tuple(name for name in outside if name in without))
             switches = (
@@ -81,6 +97,6 @@ class StartAction(_PowerAction):
                 for number, name in enumerate(outside, 1)
             )
             proposal = await propose_start(self._runner.context, options)
-            return proposal_dialog(proposal, self._runner.start, switches)
+            return proposal_dialog(proposal, self._power.carry_out, switches)
 
-        self._runner.propose(START_CLUSTER.label, make)
+        self._runner.propose("Go on without a node" if awaited else START_CLUSTER.label, make)

@@ -15,6 +15,7 @@ from tui.session.failback import FailbackService
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
+from tui.session.power import PowerService
 from tui.session.queue import QueueService
 from tui.session.reboot import RebootService
 from tui.session.resources import ResourceSettingsService
@@ -31,6 +32,7 @@ class Services(Struct, frozen=True):
     resource_settings: ResourceSettingsService
     queue: QueueService
     reboot: RebootService
+    power: PowerService
     failback: FailbackService
     moving: MoveAction
     fixing: FixAction

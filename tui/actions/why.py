@@ -118,7 +118,7 @@ class ExplainAction:
 
         cluster = self._runner.backend.cluster
         subject, now, past = question.subject, question.now, question.past
-        state = _state(cluster, subject)
+        state, health = _state(cluster, subject), self._health_monitor.assessment.health
         if state != question.state and not question.is_asked:
             question.state, question.is_asked = state, True
             self._runner.ui.run_in_background(GROUP, partial(self._ask, question), exclusive=True)
@@ -126,10 +126,9 @@ class ExplainAction:
             known = placement.of_vm(cluster, vm, None)
             now = replace(now or PlacementReasons(subject, "", ()), text=known.text)
         elif (node := cluster.node(subject)) is not None:
-            now = placement.of_node(cluster, node)
-        health = self._health_monitor.assessment.health
+            now = placement.of_node(cluster, node, health.power)
         at, is_past = moment_of(cluster, self._clock()), cluster.history_position is not None
-        helps = keys_that_help(cluster, subject)
+        helps = () if health.is_at_rest else keys_that_help(cluster, subject)
         steps, wrong = list(helps), []
         for cause in health.causes(subject):
             # A key acts on the selection, so that of another VM is given as its command.

@@ -29,7 +29,7 @@ from tui.actions.tuning import DOWNTIME
 from widgets.base.content import heading, styled
 from widgets.base.event_line import MARKS
 from widgets.base.facts import keyed
-from widgets.base.marks import GRADE_MARKS, Tone
+from widgets.base.marks import Tone, problem_mark
 
 _MOST_SEEN = 3
 
@@ -71,7 +71,7 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
 
 def cause_lines(health: Health, cause: Problem, at: float, steps: Sequence[Step]) -> list[Content]:
     """A cause, its casualties, and the steps that help."""
-    mark = GRADE_MARKS[cause.grade]
+    mark = problem_mark(health, cause)
     return [
         styled(f"{mark.glyph} {headline(health, cause, at)}", mark.tone),
         *(styled(f"  {line}") for line in details(health, cause, at)),

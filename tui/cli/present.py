@@ -11,11 +11,13 @@ from backends.analysis.health.causes import Errors
 from backends.analysis.health.migrations import needs_watching
 from backends.analysis.health.problems import Grade, Health, HealthInputs, Problem
 from backends.analysis.health.text import details, headline, step_text
+from backends.analysis.power.state import is_pacemaker_silent
 from backends.analysis.states import SILENT, presence
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.errors import VmferryError
+from backends.model.errors import ClusterStopped, VmferryError
 from backends.model.replace import replace
+from backends.model.shutdown import START_CLUSTER
 from tui.cli.output import Tone, say
 from tui.session.delays import explain_delays
 
@@ -105,6 +107,8 @@ async def with_moves(backend: Backend, known: HealthInputs) -> HealthInputs:
     from backends.doctor.examine import examine
     from backends.doctor.mobility import assess_mobility, predict_standbys
 
+    if backend.cluster.shutdown and is_pacemaker_silent(backend.cluster):
+        return known  # There is no scheduler to ask.
     predicting = asyncio.create_task(predict_standbys(backend))
     try:
         report = await examine(backend)
@@ -116,9 +120,19 @@ async def with_moves(backend: Backend, known: HealthInputs) -> HealthInputs:
     return replace(known, report=report, mobilities=mobilities)
 
 
+def require_pacemaker(cluster: Cluster) -> None:
+    """Raise `ClusterStopped` after an answer without Pacemaker. Scripts wait for a cluster by the
+    exit code of a query."""
+    if cluster.shutdown and is_pacemaker_silent(cluster):
+        raise ClusterStopped(
+            "Pacemaker does not answer on any node", fix=f"`{START_CLUSTER}` starts it again"
+        )
+
+
 def tell(health: Health, causes: Iterable[Problem], now: float) -> None:
     for cause in causes:
-        say(headline(health, cause, now), Tone.BAD if cause.grade is Grade.ERROR else Tone.WARNING)
+        tone = Tone.BAD if cause.grade is Grade.ERROR else Tone.WARNING
+        say(headline(health, cause, now), Tone.STRONG if health.is_planned(cause) else tone)
         for line in details(health, cause, now):
             say(f"  {line}")
         for step in cause.steps:

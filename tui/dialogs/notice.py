@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import ClassVar
@@ -21,6 +22,8 @@ from widgets.base.text import escape_control
 Shown = tuple[Content, Collection[str]]
 """A text, and the keys that it names."""
 RENEWED_EVERY_S = 0.25
+_ADVICE = "What to do  "
+_FOLDED = "… History (4) has the whole error"
 
 
 class Dialog(Modal[bool]):
@@ -98,8 +101,21 @@ def error_content(error: VmferryError) -> Content:
     if error.where:
         parts.append(Content.assemble(("Where       ", MUTED), escape_control(error.where)))
     if error.fix:
-        parts.append(Content.assemble(("What to do  ", MUTED), _lines(error.fix)))
+        parts.append(Content.assemble((_ADVICE, MUTED), _lines(error.fix)))
     return Content("\n\n").join(parts)
+
+
+def fold_notice(text: str, width: int, height: int) -> list[str]:
+    """Return the lines of an error, shortened to this size. Cause and advice both stay."""
+    paragraphs = [line for line in text.splitlines() if line.strip()]
+    lines = [line for each in paragraphs for line in textwrap.wrap(each, max(1, width))]
+    if len(lines) <= height:
+        return paragraphs
+    room = max(2, height - 1)
+    advice_at = next((at for at, line in enumerate(lines) if line.startswith(_ADVICE)), len(lines))
+    cause, rest = lines[:advice_at], lines[advice_at:]
+    cause = cause[: room - min(len(rest), room // 2)]
+    return [*cause, *rest[: room - len(cause)], _FOLDED]
 
 
 def _lines(text: str) -> Content:

@@ -24,6 +24,7 @@ from tui.session.guests import GuestService
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
+from tui.session.power import PowerService
 from tui.session.queue import QueueService
 from tui.session.reboot import RebootService
 from tui.session.resources import ResourceSettingsService
@@ -61,6 +62,7 @@ class Controller:
         self.logs = LogService(runner, clock)
         self.queue = queue = QueueService(runner, doctor.adjust)
         self.reboot = RebootService(runner)
+        self.power = PowerService(runner)
         self.failback = FailbackService(runner, self.session_events.former_vms)
         self.health_monitor = HealthMonitor(
             runner,
@@ -86,6 +88,7 @@ class Controller:
             resource_settings=ResourceSettingsService(runner),
             queue=queue,
             reboot=self.reboot,
+            power=self.power,
             failback=self.failback,
             moving=self.move_action,
             fixing=self.fix_action,

@@ -43,9 +43,9 @@ KEYS: tuple[Binding, ...] = (
     Binding("t", "view('queue')", "Queue", id="queue", show=False,
             tooltip="The queue of moves: reorder it, or take moves out"),
     Binding("z", "stop_queue", "Stop queue", id="queue.stop", show=False,
-            tooltip="Cancel the rest of the queue; stop a rolling reboot after its node"),
+            tooltip="Cancel the rest of the queue; stop a rolling reboot, or the cluster's start"),
     Binding("Z", "pause_queue", "Pause queue", id="queue.pause", show=False,
-            tooltip="Pause or resume the queue; continue a rolling reboot"),
+            tooltip="Pause or resume the queue; continue a rolling reboot or a shutdown"),
     *(action.spec.binding() for action in ACTIONS if action.spec.key),
     Binding("n", "problem(1)", "Problem", id="problem.next",
             tooltip="Go to the next problem, the most serious first"),
@@ -79,6 +79,7 @@ KEYS: tuple[Binding, ...] = (
 _USUAL = ("why", "open_logs", "console", "power", "evacuate", "shell", "filter")
 _FOR_SETTLED_NODES = ("evacuate", "bring_back")
 """Not suggested for a node that is down, or during a rolling reboot."""
+_FOR_RUNNING_CLUSTERS = (*_FOR_SETTLED_NODES, "power", "fix", "console", "problem.next")
 _ALWAYS = ("menu", "palette", "help", "quit")
 
 
@@ -114,6 +115,8 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
         *(each.id or "" for each in own),
         *_ALWAYS,
     ]
+    if monitor.assessment.health.is_at_rest:
+        names = ["start_cluster", *(name for name in names if name not in _FOR_RUNNING_CLUSTERS)]
     can_move = vm is not None and not past and why_unmovable(cluster, vm) is None
     for name in dict.fromkeys(filter(bindings.__contains__, names)):
         binding = bindings[name]

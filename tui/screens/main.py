@@ -22,10 +22,12 @@ from backends.analysis.health.problems import Problem, ProblemKind
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
+from backends.model.power import PowerState
 from backends.model.text import moment_text
 from tui import messages
 from tui.actions.menu import ActionMenu
 from tui.actions.move import PICK_UP
+from tui.actions.power import SHUT_DOWN_CLUSTER
 from tui.actions.reboot import ROLLING_REBOOT
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
@@ -52,7 +54,7 @@ from widgets.bars.tasks import MessageLine, TaskPanel
 from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
 from widgets.base.content import styled
 from widgets.base.event_line import event_line, headline
-from widgets.base.marks import GRADE_MARKS, Tone
+from widgets.base.marks import Tone, problem_mark
 from widgets.base.selection import Selection
 from widgets.board import Board
 from widgets.board.layout import WIDE_LANE
@@ -111,9 +113,12 @@ class MainScreen(Screen[None]):
         )
         self.switcher = ViewSwitcher(self.controller.views)
         self._title_text = title
-        self._task_list = TaskList(self.controller.runner, self.controller.reboot)
+        self._task_list = TaskList(
+            self.controller.runner, self.controller.reboot, self.controller.power
+        )
         self._wants_details: bool | None = None
         self._answer_timer: Timer | None = None
+        self._countdown: Timer | None = None
         self._result: Content | None = None
         self._shown: Cluster | None = None
 
@@ -208,11 +213,18 @@ class MainScreen(Screen[None]):
             below = next((place for place, task in enumerate(tasks, 1) if task.vm == vm), 0)
             tasks.insert(below, memory_chart(samples, self.size.width // 3))
         panel.show(tasks)
+        if controller.power.time_left_s is not None and self._countdown is None:
+            self._countdown = self.set_timer(1, self._count_down)
         self.query_one(MessageLine).news = (
             event_line(headline(events, cluster.taken_at), cluster.taken_at)
             if events
             else styled(controller.session_history.why_no_events, Tone.MUTED)
         )
+
+    def _count_down(self) -> None:
+        """Draw a deadline again. A cluster whose nodes are off has no new states."""
+        self._countdown = None
+        self._draw()
 
     def _fit_details(self) -> None:
         """Until the operator opens or closes them, details are open where the board has room to
@@ -397,7 +409,9 @@ class MainScreen(Screen[None]):
         elif isinstance(stop, Problem) and stop.kind is ProblemKind.DOCTOR:
             await self.action_view(FindingsView.NAME)
         if isinstance(stop, Problem):
-            text = styled(stop.text, GRADE_MARKS[stop.grade].tone)
+            text = styled(
+                stop.text, problem_mark(self.controller.health_monitor.assessment.health, stop).tone
+            )
         else:
             text = styled(f"{moment_text(stop.at, self.clock())} {stop.text}")
         self._answer(styled(f"{title}  ", Tone.STRONG) + text)
@@ -431,7 +445,11 @@ class MainScreen(Screen[None]):
         reboot, queue = self.controller.reboot, self.controller.queue.state
         state = reboot.state(self.cluster)
         is_last = state is not None and not state.left[1:]
-        if reboot.action is not None and not reboot.is_stopping and not is_last:
+        if self.controller.power.is_starting:
+            self.controller.power.stop_start()
+        elif self.controller.power.action is not None:
+            self._answer(styled("A shutdown runs to its end. Afterwards, U starts the cluster."))
+        elif reboot.action is not None and not reboot.is_stopping and not is_last:
             reboot.stop_after_node()
         elif reboot.action is not None and (queue is None or queue.finished):
             self._answer(styled("The rolling reboot stops once this node is back in service."))
@@ -441,7 +459,11 @@ class MainScreen(Screen[None]):
     def action_pause_queue(self) -> None:
         reboot, queue = self.controller.reboot, self.controller.queue.state
         is_stopped = reboot.action is None and reboot.state(self.cluster) is not None
-        if is_stopped and (queue is None or queue.finished):
+        is_idle = queue is None or queue.finished
+        power = self.controller.health_monitor.assessment.health.power
+        if is_idle and power and power.state is PowerState.INCOMPLETE and not power.is_start:
+            self._begin(Selection(), SHUT_DOWN_CLUSTER.name)
+        elif is_stopped and is_idle:
             self._begin(Selection(), ROLLING_REBOOT.name)
         else:
             self._change_queue(self.controller.queue.toggle_pause)

@@ -21,6 +21,7 @@ from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import (
     Checklist,
@@ -48,6 +49,7 @@ GROUP = "acts"
 NO_VM = "Select a VM first."
 NO_NODE = "Select a node first."
 _LATEST = 4
+_MOST_STATES = 4
 _BUG = "a bug in vmferry has interrupted this"
 _FIX_AFTER_BUG = "it is in the journal: vmferry finishes it at its next start"
 
@@ -104,6 +106,8 @@ class ActionRunner:
         self.steps: dict[RunningAction, Progress] = {}
         """What each of them has reported last."""
         self._checklists: dict[RunningAction, Checklist] = {}
+        self._running: dict[RunningAction, asyncio.Task[bool]] = {}
+        self._after_interruption: dict[RunningAction, Then] = {}
         self._superseded: set[RunningAction] = set()
         self._joined: dict[RunningAction, list[RunningAction]] = {}
 
@@ -211,12 +215,26 @@ class ActionRunner:
         # Textual cancels a worker twice when the app ends. The second time would end the recall.
         task = asyncio.create_task(self._run(action, workflow))
         self._tasks.add(task)
+        self._running[action] = task
         try:
-            has_succeeded = await asyncio.shield(task)
+            await asyncio.wait([task])
         finally:
             task.cancel()
-        if has_succeeded and then is not None:
+            self._running.pop(action, None)
+        if (instead := self._after_interruption.pop(action, None)) and task.cancelled():
+            self.steps.pop(action, None)
+            self.under_way.remove(action)
+            instead()
+            self.ui.redraw()
+        elif task.result() and then is not None:
             then()
+
+    def interrupt(self, action: RunningAction, then: Then) -> None:
+        """End a running action as Ctrl-C ends its command. `then` is called once it has ended."""
+        if (task := self._running.get(action)) is not None:
+            self._after_interruption[action] = then
+            if not task.cancelling():
+                task.cancel()
 
     async def wait_for_recalls(self) -> None:
         """Give the cancelled actions time to call off the moves that have not begun."""
@@ -312,6 +330,8 @@ class ActionRunner:
         """The state of the VMs in words."""
         known = [vm for vm in map(self.backend.cluster.vm, vms) if vm is not None]
         lines = [*heading("Current state")] if known else []
+        if len(known) > _MOST_STATES:
+            return [*lines, *map(styled, _count_states(known))]
         for vm in known:
             lines.append(styled(_state(vm)))
             lines += [styled(f"  ⚑ {c.id}: {constraint_text(c)}") for c in vm.constraints]
@@ -372,6 +392,15 @@ def _left(entry: JournalEntry) -> RunningAction:
 def _state(vm: VM) -> str:
     where = f" on {in_words_where(vm)}" if vm.nodes or vm.node else ""
     return f"{vm.id} {state_text(vm)}{where}"
+
+
+def _count_states(vms: list[VM]) -> list[str]:
+    """Return a line for each state, the rarest first."""
+    by_state: dict[str, list[str]] = {}
+    for vm in vms:
+        by_state.setdefault(vm.state.value, []).append(vm.id)
+    groups = sorted(by_state.items(), key=lambda group: len(group[1]))
+    return [f"{state}: {some_of(ids)}" for state, ids in groups]
 
 
 def names(vms: tuple[str, ...]) -> str:

@@ -16,6 +16,7 @@ from backends.operations.checklist.tracking import Checklist
 from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
 from backends.operations.reboot.progress import name_with_verb
 from tui.session.checklist import list_nodes, list_output, list_vms, with_queue
+from tui.session.power import PowerService
 from tui.session.reboot import RebootService, RebootState
 from tui.session.runner import ActionRunner, RunningAction
 from widgets.bars.tasks import Task
@@ -33,7 +34,8 @@ class TaskList:
     """Migrations and rolling reboots are read from the cluster, so those of others are listed,
     too."""
 
-    def __init__(self, runner: ActionRunner, reboot: RebootService) -> None:
+    def __init__(self, runner: ActionRunner, reboot: RebootService, power: PowerService) -> None:
+        self._power = power
         self._runner = runner
         self._reboot = reboot
         self._gone_since: dict[str, float] = {}
@@ -65,8 +67,14 @@ class TaskList:
 
         state = self._reboot.state(cluster)
         reboot = self._reboot.action if state is not None else None
-        tasks = self._list_actions(cluster, queue, checklists, reboot)
+        power = assessment.health.power
+        tasks = self._list_actions(
+            cluster, queue, checklists, reboot, self._power.action if power else None
+        )
         heading = list(self._describe_reboot(cluster, state, queue))
+        if power is not None:
+            left = lines - len(heading) - len(tasks) - len(migrations)
+            heading = [*self._power.list_tasks(cluster, power, left), *heading]
         room = max(_FEWEST_LINES, lines - len(heading) - len(tasks) - len(others))
         if state is not None and reboot in checklists:
             checklist = checklists[reboot]
@@ -87,6 +95,7 @@ class TaskList:
         queue: QueueState | None,
         checklists: Mapping[RunningAction, Checklist],
         reboot: RunningAction | None,
+        power: RunningAction | None,
     ) -> list[Task]:
         """Return a line for the queue, and for each action that no other line stands for."""
         if queue is not None and len(queue.items) == 1 and not queue.having(ItemState.QUEUED):
@@ -97,7 +106,7 @@ class TaskList:
         tasks = []
         for action in self._runner.under_way:
             has_line = action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
-            if action is reboot or not has_line:
+            if action is reboot or action is power or not has_line:
                 continue
             title = (f"◔ {action.what[:1].upper()}{action.what[1:]}", Tone.BUSY)
             checklist = checklists.get(action)

@@ -15,7 +15,7 @@ from backends.model.text import moment_text
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
 from widgets.base.facts import constraint_text
-from widgets.base.marks import CONSTRAINT_LEFT, GRADE_MARKS, HAS_FAILED, Mark, Tone
+from widgets.base.marks import CONSTRAINT_LEFT, GRADE_MARKS, HAS_FAILED, Mark, Tone, problem_mark
 from widgets.base.selection import Selection
 from widgets.base.table import Cell, KeyedTable
 from widgets.base.text import escape_control
@@ -68,7 +68,8 @@ class ProblemsView(View[KeyedTable]):
             self.show_text(mark.word.capitalize(), Content(escape_control(text)), chosen)
 
     def count(self) -> Count | None:
-        urgent = self.services.health_monitor.assessment.health.urgent
+        health = self.services.health_monitor.assessment.health
+        urgent = [each for each in health.urgent if not health.is_planned(each)]
         return Count(len(urgent), GRADE_MARKS[urgent[0].grade].tone) if urgent else None
 
 
@@ -103,7 +104,7 @@ def _rows(
 def _with_effects(health: Health, cause: Problem, now: float) -> Iterator[tuple[str, _Row]]:
     """A cause, and below it what helps and every guest that is down."""
     key, chosen = cause.fault or cause.text, Selection(cause.node, cause.vm)
-    yield key, (GRADE_MARKS[cause.grade], headline(health, cause, now), chosen)
+    yield key, (problem_mark(health, cause), headline(health, cause, now), chosen)
     for step in cause.steps:
         text = f"{step.text} (press {step.key})" if step.key else step_text(step)
         yield f"{key}: {step.text}", (_STEP, text, chosen)

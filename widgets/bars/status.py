@@ -22,7 +22,7 @@ from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
 from widgets.bars.clock import CLOCK_CELLS
 from widgets.base.content import MUTED, styled
-from widgets.base.marks import GRADE_MARKS, NODE_MARKS, VM_MARKS
+from widgets.base.marks import NODE_MARKS, VM_MARKS, problem_mark
 from widgets.base.text import cut, escape_control
 
 MIGRATING = VM_MARKS[VMState.MIGRATING]
@@ -91,7 +91,7 @@ class StatusLine(Widget):
         self._count_ages()
 
     def watch_health(self, before: Health, now: Health) -> None:
-        if bool(_steps(before)) != bool(_steps(now)):
+        if bool(_steps(before)) != bool(_steps(now)) or before.is_at_rest != now.is_at_rest:
             self.refresh(layout=True)
         self._count_ages()
 
@@ -129,13 +129,15 @@ class StatusLine(Widget):
         if past:
             facts.insert(0, Content.styled("◀ THE PAST", "bold $warning"))
         worst = self.health.worst
+        if self.health.is_at_rest:  # Quorum, failover and lost nodes mean nothing now.
+            return [*facts, *self._worst(max(_SHORTEST, room - _width(facts) - 2))]
         if worst is None or worst.kind is not ProblemKind.NO_QUORUM:
             facts.append(_quorum(cluster))
         is_error = worst is not None and worst.grade is Grade.ERROR
         for_mark = 0 if past or is_error else len("  ⚠ failover")
         facts += self._worst(max(_SHORTEST, room - _width(facts) - 2 - for_mark))
         is_green = self.audit and self.audit.is_survived and not self.audit.has_reservations
-        is_moot = past or self.health.is_outage or (is_error and is_green)
+        is_moot = past or self.health.power or self.health.is_outage or (is_error and is_green)
         others = [] if is_moot else list(self._failover(room - _width(facts) - 4))
         for fact in (*others, *self._facts(cluster), *self._lesser_facts(cluster)):
             if _width([*facts, fact]) > room:
@@ -176,7 +178,7 @@ class StatusLine(Widget):
         """The worst problem in words, and how many more there are; `n` goes there."""
         worst, urgent = self.health.worst, len(self.health.urgent)
         if worst is not None:
-            mark = GRADE_MARKS[worst.grade]
+            mark = problem_mark(self.health, worst)
             more = f"  +{urgent - 1}" if urgent > 1 else ""
             now = moment_of(self.cluster or Cluster(), self._clock())
             words, room = headline(self.health, worst, now), longest - len(more) - 2
@@ -236,7 +238,7 @@ class StatusLine(Widget):
             yield _where_in_the_past(self.cluster.history_position)
         elif steps := _steps(self.health):
             yield _next(steps)
-        stale = _unexplained(self.cluster) if self.cluster else ()
+        stale = _unexplained(self.cluster) if self.cluster and not self.health.is_at_rest else ()
         for each in stale[:_MOST_STALE]:
             yield self._stale_line(each)
         if (more := len(stale) - _MOST_STALE) > 0:

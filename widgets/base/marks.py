@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from backends.analysis.constraints import SEAPATH, deliberate_bans, left_over
-from backends.analysis.health.problems import Grade
+from backends.analysis.health.problems import Grade, Health, Problem
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.forecast import ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
@@ -74,6 +74,7 @@ VM_MARKS = {
 DOWN = Mark("✖", "DOWN", Tone.BAD)
 """A VM that should run, and does not."""
 REBOOTING = Mark("◔", "rebooting", Tone.BUSY)
+PLANNED = Mark("○", "planned", Tone.TEXT)
 """A node that a rolling reboot has taken down."""
 STALE_GLYPH = "◌"
 """Replaces the state's own glyph where the state is only the last known one."""
@@ -195,3 +196,12 @@ MARKS = {
     State.OK: Mark("✔", "ok", Tone.OK),
     State.NOT_USED: Mark("·", "not used", Tone.MUTED),
 }
+
+
+def problem_mark(health: Health, problem: Problem) -> Mark:
+    return PLANNED if health.is_planned(problem) else GRADE_MARKS[problem.grade]
+
+
+def resting_mark(state: str) -> Mark:
+    """Return the mark of a node that has left the cluster with its shutdown."""
+    return Mark(PLANNED.glyph, state, Tone.MUTED)

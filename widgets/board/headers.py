@@ -26,6 +26,7 @@ from widgets.base.marks import (
     Mark,
     Tone,
     load_tone,
+    resting_mark,
     verdict_mark,
 )
 from widgets.base.text import escape_control, fit, gauge_parts, sparkline, wrap
@@ -103,6 +104,8 @@ class Header(Struct, frozen=True):
 
     @property
     def mark(self) -> Mark:
+        if self.column.resting:
+            return resting_mark(self.column.resting)
         mark = REBOOTING if self.column.rebooting else NODE_MARKS[self.node.state]
         return Mark(mark.glyph, f"{mark.word}?", Tone.MUTED) if self.column.stale else mark
 

@@ -16,7 +16,7 @@ from rich.style import Style
 from backends.analysis.health.problems import Grade
 from backends.model.cluster import Node, NodeState
 from widgets.base.lines import Background, Line, Span, StyleLookup
-from widgets.base.marks import GRADE_MARKS, NODE_MARKS, Tone, load_tone, verdict_mark
+from widgets.base.marks import GRADE_MARKS, NODE_MARKS, Tone, load_tone, resting_mark, verdict_mark
 from widgets.base.text import cut, escape_control, gauge
 from widgets.board.scene import Column
 from widgets.board.targets import DragSession
@@ -142,6 +142,8 @@ def _cell(column: Column, session: DragSession) -> Span:
     if offer is not None:
         mark = verdict_mark(offer.verdict) if offer.verdict is not None else None
         return (mark.glyph, mark.tone) if mark is not None else ("…", Tone.MUTED)
+    if column.resting:
+        return resting_mark(column.resting).glyph, Tone.MUTED
     if node.state is not NodeState.ONLINE:
         return NODE_MARKS[node.state].glyph, NODE_MARKS[node.state].tone
     if column.worst.rank < Grade.NOTE.rank:

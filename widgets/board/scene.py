@@ -113,7 +113,11 @@ def build_cards(
     moving.update(assessment.forecasts, before.assessment.forecasts)
     their_nodes = {vm.node if vm.node in cards_on else None for vm in map(cluster.vm, moving) if vm}
     inputs = _CardInputs(
-        migrations, assessment, alike, moving, cluster.stale_pacemaker() is not None
+        migrations,
+        assessment,
+        alike,
+        moving,
+        cluster.stale_pacemaker() is not None and not assessment.health.is_at_rest,
     )
     by_node = {}
     for name, those in cards_on.items():
@@ -228,6 +232,8 @@ class Column(Struct, frozen=True):
     emptied: bool = False
     """Whether vmferry is evacuating it."""
     rebooting: bool = False
+    resting: str | None = None
+    """Its state in words, if it has left the cluster with a shutdown."""
 
     @property
     def unmanaged(self) -> tuple[UnmanagedDomain, ...]:
@@ -241,7 +247,8 @@ class Column(Struct, frozen=True):
 
     @property
     def lost(self) -> bool:
-        return self.node is not None and self.node.state in SILENT and not self.rebooting
+        is_planned = self.rebooting or self.resting is not None
+        return self.node is not None and self.node.state in SILENT and not is_planned
 
     @property
     def name(self) -> str | None:
@@ -302,7 +309,9 @@ def make_scene(
         libvirt_since = entry.since if entry else node.hypervisor.since
         numbers_known = entry is None and not node.hypervisor.is_silent
         trouble = None
-        if node.state in SILENT and not stale:
+        if resting := health.describe_resting(node.name):
+            node, numbers_known = replace(node, is_dc=False), False
+        elif node.state in SILENT and not stale:
             trouble = _fencing_text(cluster, node)
         elif not numbers_known:
             trouble = f"libvirt: unreachable since {moment_text(libvirt_since, cluster.taken_at)}"
@@ -322,6 +331,7 @@ def make_scene(
                 min(grade, column_cards.worst, key=lambda each: each.rank),
                 node.name in board_cards.assessment.emptied,
                 node.name in board_cards.assessment.rebooting,
+                resting,
             )
         )
     if nowhere := board_cards.totals[None]:

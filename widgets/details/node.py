@@ -13,7 +13,7 @@ from backends.model.findings import Code, Report
 from backends.model.text import bytes_text, moment_text, percent_text
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import completed_text, failures_of, field, keyed, problems_of
-from widgets.base.marks import MARKS, NODE_MARKS, Tone, last_known
+from widgets.base.marks import MARKS, NODE_MARKS, Tone, last_known, resting_mark
 from widgets.base.text import escape_control
 
 _TOLD_ELSEWHERE = frozenset({ProblemKind.NODE, ProblemKind.SOURCE, ProblemKind.FAILURE})
@@ -23,6 +23,9 @@ def node_lines(
     cluster: Cluster, node: Node, assessment: Assessment, chart: Iterable[Content] = ()
 ) -> Iterator[Content]:
     yield styled(node.name, Tone.STRONG)
+    if resting := assessment.health.describe_resting(node.name):
+        yield marked(resting_mark(resting))
+        return
     dc = styled("  DC" if node.is_dc else "", Tone.ACCENT)
     mark = NODE_MARKS[node.state]
     yield Content.assemble(marked(last_known(mark) if cluster.stale_pacemaker() else mark), dc)

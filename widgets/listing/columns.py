@@ -23,6 +23,7 @@ from widgets.base.marks import (
     Tone,
     last_known,
     load_tone,
+    resting_mark,
     state_mark,
 )
 
@@ -38,6 +39,8 @@ class Entry(Struct, frozen=True):
     mobility: Mobility = UNKNOWN
     migration: Migration | None = None
     count: int = 0
+    resting: str | None = None
+    """The state of a node that has left the cluster with a shutdown."""
     stale: bool = False
     """Whether its state may be old."""
     rebooted: str = ""
@@ -105,6 +108,8 @@ def _state(entry: Entry) -> Span:
         return f"{VM_MARKS[entry.vm.state].glyph} {share}", Tone.BUSY
     if entry.vm is not None and entry.stale:
         return _marked(last_known(VM_MARKS[entry.vm.state]))
+    if entry.resting:
+        return _marked(resting_mark(entry.resting))
     if entry.node is not None and entry.stale:
         return _marked(last_known(NODE_MARKS[entry.node.state]))
     if entry.vm is not None:

@@ -55,10 +55,17 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
         for node in cluster.nodes:
             problems = assessment.health.nodes.get(node.name, ())
             stale = cluster.stale_pacemaker() is not None
-            yield Entry(node=node, problems=problems, count=counts[node.name], stale=stale)
+            yield Entry(
+                node=node,
+                problems=problems,
+                count=counts[node.name],
+                stale=stale,
+                resting=assessment.health.describe_resting(node.name),
+            )
         return
     migrations = {migration.vm: migration for migration in cluster.migrations}
-    silent, pacemaker_silent = silent_nodes(cluster), cluster.stale_pacemaker() is not None
+    silent = silent_nodes(cluster)
+    pacemaker_silent = cluster.stale_pacemaker() is not None and not assessment.health.is_at_rest
     for vm in cluster.vms:
         problems = assessment.health.vms.get(vm.id, ())
         stale = is_stale(vm, node_silent=vm.node in silent, pacemaker_silent=pacemaker_silent)

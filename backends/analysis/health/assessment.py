@@ -26,6 +26,7 @@ from backends.analysis.health.causes import (
 from backends.analysis.health.holds import judge_holds
 from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
 from backends.analysis.health.migrations import judge_migrations
+from backends.analysis.health.power import is_expected, judge_power
 from backends.analysis.health.problems import (
     Grade,
     Health,
@@ -41,6 +42,7 @@ from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import failed_migration, places
 from backends.analysis.pauses import advise_on_pause
+from backends.analysis.power.state import observe_power
 from backends.analysis.quorum import meaning_of_no_quorum
 from backends.analysis.states import Presence, is_down, presence, state_text
 from backends.model.cluster import (
@@ -58,8 +60,7 @@ from backends.model.findings import TROUBLE, Code, Finding, Report, State
 from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.shutdown import START_CLUSTER
-from backends.model.text import all_of, moment_text, some_of, with_label
+from backends.model.text import all_of, moment_text, with_label
 
 _Problems = tuple[Problem, ...]
 _FULL_PERCENT = 97
@@ -108,8 +109,13 @@ class HealthAssessor:
                 (*problems, *confined_by_bans(cluster, cluster.vms)),
             )
         found = list(self._all(cluster, known, faults))
-        if found != self._found:
-            self._found, self._health = found, _sorted(found)
+        power = observe_power(cluster, self._health.power)
+        if power is not None:
+            found = [tuple(p for p in chain(*found) if not is_expected(cluster, power, p))]
+        if cluster.shutdown:
+            found.append((judge_power(cluster, power),))
+        if found != self._found or power != self._health.power:
+            self._found, self._health = found, replace(_sorted(found), power=power)
         return self._health
 
     def _resources(
@@ -215,8 +221,6 @@ def _sorted(found: Iterable[_Problems]) -> Health:
 
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
-    if cluster.shutdown:
-        yield _shut_down(cluster)
     if stale is not None and stale.late:
         text = f"Pacemaker's answer is late: {stale.reason}"
         yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
@@ -232,23 +236,6 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "the cluster is in maintenance mode")
     if cluster.fencing_enabled is False:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "fencing is off")
-
-
-def _shut_down(cluster: Cluster) -> Problem:
-    marks = cluster.shutdown
-    vms = [vm for each in marks.resources if (vm := cluster.vm(each.resource))]
-    stopped = [vm.id for vm in vms if vm.is_disabled]
-    enabled = [vm.id for vm in vms if not vm.is_disabled]
-    tasks = [f"starts {some_of(stopped)}"] if stopped else []
-    if enabled or not stopped:
-        names = enabled or [*(e.node for e in marks.nodes), *(e.resource for e in marks.resources)]
-        tasks.append(f"restores the settings of {some_of(names)}")
-    return Problem(
-        Grade.ERROR if stopped or cluster.stale_pacemaker() else Grade.WARNING,
-        ProblemKind.SHUT_DOWN,
-        f"{marks}; `{START_CLUSTER}` {', and '.join(tasks)}",
-        steps=(Step("start the cluster", START_CLUSTER),),
-    )
 
 
 def _no_quorum(cluster: Cluster) -> Problem:

@@ -17,6 +17,7 @@ from backends.analysis.moves.queue import QueueState
 from backends.model.cluster import VM, Failure
 from backends.model.failures import OperationError
 from backends.model.findings import Report
+from backends.model.power import Power, PowerState
 
 
 class Grade(StrEnum):
@@ -142,6 +143,21 @@ class Health(Struct, frozen=True):
     """One problem for each fault, without notes. A key steps through them."""
     down: Mapping[str, tuple[Problem, ...]] = field(default_factory=dict)
     """By fault, the VMs that are down because of it, the longest outage first."""
+    power: Power | None = None
+    """How far a shutdown or a start has got; `None` for a cluster in service."""
+
+    @property
+    def is_at_rest(self) -> bool:
+        return self.power is not None and self.power.is_at_rest
+
+    def describe_resting(self, node: str) -> str | None:
+        """Return the state of a node that has left the cluster with its shutdown."""
+        return self.power.describe_node(node) if self.power else None
+
+    def is_planned(self, problem: Problem) -> bool:
+        """Return whether this is a shutdown or a start that is going well, or has gone well."""
+        goes_well = self.power is not None and self.power.state is not PowerState.INCOMPLETE
+        return goes_well and problem.kind is ProblemKind.SHUT_DOWN
 
     @property
     def worst(self) -> Problem | None:
@@ -166,7 +182,8 @@ class Health(Struct, frozen=True):
         concern each: Pacemaker does not get beyond them by itself."""
         own = self.vms.get(subject) or self.nodes.get(subject, ())
         causes = {each.fault: each for each in self.urgent if each.fault}
-        found = [each for each in self.urgent if each.kind in _STUCK]
+        general = (*_STUCK, ProblemKind.SHUT_DOWN) if self.power else _STUCK
+        found = [each for each in self.urgent if each.kind in general]
         for each in one_for_each_fault(own):
             cause = causes.get(each.fault, each)
             found.append(cause if cause.kind in _STANDSTILL or self.casualties(cause) else each)

@@ -13,9 +13,11 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 
+from backends.analysis.power.state import is_pacemaker_silent
 from backends.clusters.ssh import Host
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.model.power import POWER_RUNS
 from backends.model.record import ABANDONED_AFTER_S, SIGN_EVERY_S, Life, sign_name
 from backends.model.replace import replace
 
@@ -53,32 +55,45 @@ class Signs:
         self._is_due = asyncio.Event()
         self._recorded: Collection[str] | None = None
         """The operations that have records; `None` if the cluster state is not current."""
+        self._is_pacemaker_silent = False
         self._last_seen: dict[str, tuple[str, float]] = {}
         """By operation, the node that had its last fresh heartbeat, and when that was read."""
 
     async def give(self, run: str, *, is_running: bool) -> None:
+        is_new = run not in self._own
         self._own[run] = Life.RUNNING
+        if is_new and run in POWER_RUNS:
+            self._on_change()
         if not is_running:
             del self._own[run]
             self._others = {**self._others, run: Life.ABANDONED}
             self._on_change()
+        if run in POWER_RUNS and self._is_pacemaker_silent:
+            return  # These go on while Pacemaker is stopped, and must not wait for it.
         is_needed = is_running or self._recorded is None or run in self._recorded
         script = _GIVE if is_needed else _DELETE
         argv = ("sh", "-c", script, "vmferry", sign_name(run), "" if is_running else "0")
         await (await self._queried()).run(argv)
 
     def add_to(self, cluster: Cluster) -> Cluster:
-        """Return the cluster with the life of each record."""
+        """Return the cluster with the life of each record, and of a shutdown or a start."""
         runs = {each.run for each in cluster.records}
+        self._is_pacemaker_silent = is_pacemaker_silent(cluster)
+        if cluster.shutdown and not self._is_pacemaker_silent:
+            runs.update(POWER_RUNS)
+        else:
+            self._others = {r: life for r, life in self._others.items() if r not in POWER_RUNS}
         self._recorded = runs if cluster.stale_pacemaker() is None else None
         self._wanted = sorted(runs - self._own.keys())
-        if not cluster.records:
+        if not cluster.records and not cluster.shutdown:
             return cluster
         if self._wanted and not self._others.keys() >= {*self._wanted}:
             self._is_due.set()
         lives = {**self._others, **self._own}
         records = (replace(r, life=lives.get(r.run, Life.NOT_ASKED)) for r in cluster.records)
-        return replace(cluster, records=tuple(records))
+        running = tuple(run for run in POWER_RUNS if lives.get(run) is Life.RUNNING)
+        is_asking = not running and any(run in runs and run not in lives for run in POWER_RUNS)
+        return replace(cluster, records=tuple(records), power_runs=None if is_asking else running)
 
     async def follow(self) -> None:
         """Until it is cancelled."""

@@ -24,6 +24,7 @@ from backends.clusters.simulated import probes as probe_output
 from backends.clusters.simulated.commands import OLD
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.excerpt import SettledVMs
+from backends.clusters.simulated.mains import restore_power
 from backends.clusters.simulated.node_logs import REMARKS, printed
 from backends.clusters.simulated.transitions import simulate_states
 from backends.clusters.simulated.world import TICK_S, World
@@ -73,6 +74,8 @@ class SimulatedBackend(Backend):
             raise BadConfiguration(f"no scenario {name!r}", fix=f"the scenarios are: {known}")
         self.world = scenarios.build(name, nodes, vms, seed, clock())
         self.speed = speed
+        self.restores_power = False
+        """Whether the nodes come back on by themselves after all were powered off."""
         self._living: asyncio.Task[None] | None = None
         self._looked_at = 0.0
         self._computing = 0
@@ -270,6 +273,8 @@ class SimulatedBackend(Backend):
         passed_s = now - self._looked_at
         if self.speed > 1:
             passed_s = 0.0 if self._computing else min(passed_s, _REST_S)
+        if self.restores_power:
+            restore_power(self.world.state)
         self.world.advance(min(passed_s * self.speed, _MOST_AT_ONCE_S))
         self._looked_at = now
         self._states.publish(self.world.cluster())

@@ -41,6 +41,7 @@ from backends.model.cluster import (
 )
 from backends.model.commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
+from backends.model.power import POWER_RUNS
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
@@ -81,7 +82,11 @@ class SnapshotBuilder:
             silence = silence or StaleSource("pacemaker", None, since, "no route to host")
         if silence is not None and self._last is not None:
             # Keep Pacemaker's last state, and add which sources are stale.
-            return replace(self._last, stale=(silence, *_stale(state)), taken_at=state.now)
+            last = replace(self._last, stale=(silence, *_stale(state)), taken_at=state.now)
+            if not last.shutdown:
+                return last
+            nodes = tuple(map(_with_libvirt, last.nodes, self._paint_nodes(state)))
+            return replace(last, nodes=nodes, power_runs=_list_power_runs(state))
         guests = state.guests.values() if state.touched else ()
         apart = {guest.id for guest in guests if guest.apart_from in state.touched}
         for vm in state.touched | apart if self._vms else state.guests:
@@ -120,6 +125,7 @@ class SnapshotBuilder:
             fencing=tuple(state.fencing),
             records=tuple(_records(state, *state.records)),
             shutdown=_shutdown(state),
+            power_runs=_list_power_runs(state),
             stale=tuple(_stale(state)),
             taken_at=state.now,
         )
@@ -141,6 +147,15 @@ class SnapshotBuilder:
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node
         return tuple(self._nodes.values())
+
+
+def _with_libvirt(last: Node, now: Node) -> Node:
+    return replace(last, hypervisor=now.hypervisor, unmanaged_domains=now.unmanaged_domains)
+
+
+def _list_power_runs(state: State) -> tuple[str, ...]:
+    oldest = time.monotonic() - ABANDONED_AFTER_S
+    return tuple(run for run in POWER_RUNS if state.signs.get(run, oldest) > oldest)
 
 
 def _shutdown(state: State) -> Shutdown:

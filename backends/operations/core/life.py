@@ -56,7 +56,13 @@ class SignOfLife:
             self._repeating = asyncio.create_task(self._repeat())
             await self._give(is_running=True)
 
-    async def _repeat(self) -> None:
+    def show_in_background(self) -> None:
+        """Begin to send heartbeats, without waiting for a node."""
+        self._repeating = asyncio.create_task(self._repeat(at_once=True))
+
+    async def _repeat(self, *, at_once: bool = False) -> None:
+        if at_once:
+            await self._give(is_running=True)
         while True:
             await asyncio.sleep(SIGN_EVERY_S)
             await self._give(is_running=True)

@@ -73,7 +73,9 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
         target = replace(session.prepare(), read_only=True, may_ask=False, is_brief=True)
         name = target.title
         gaps = [error.text for error in hook_errors(target.hooks)]
-        async with asyncio.timeout_at(deadline) as connecting, session.connect(target) as backend:
+        backend = session.connect(target)
+        backend.accepts_shutdown = True
+        async with asyncio.timeout_at(deadline) as connecting, backend:
             connecting.reschedule(None)
             cluster = await watch_migrations(backend, await backend.settled(within_s=timeout_s / 5))
             inputs = await look_up(backend, cluster, min(WITHIN_S, timeout_s / 5))

@@ -207,6 +207,7 @@ def demo(
     from tui.tour import TourApp
 
     backend = SimulatedBackend(nodes, vms, seed, speed, scenario, read_only=target.read_only)
+    backend.restores_power = True
     if scenario is None and not tour:
         add_newcomer(backend.world)
     with journal_directory() as directory:

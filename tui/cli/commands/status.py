@@ -16,6 +16,7 @@ from backends.analysis.health.text import step_text
 from backends.analysis.hosts import list_missed_sources, needs_libvirt
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
+from backends.analysis.power.text import list_stages
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.failures import cite
 from backends.model.fencings import get_local_time
@@ -27,7 +28,7 @@ from tui.cli.formats.cluster import status_document
 from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
-from tui.cli.present import look_up, tell, watch_migrations, with_moves
+from tui.cli.present import look_up, require_pacemaker, tell, watch_migrations, with_moves
 from tui.cli.session import Session
 
 if TYPE_CHECKING:
@@ -64,14 +65,21 @@ _MOVES = {MobilityKind.UNKNOWN: "not checked", MobilityKind.STAYS: UNKNOWN}
 def status(session: Session, moves: bool, as_json: bool) -> int:
     """Show what is wrong now, then nodes, VMs and migrations, once."""
     backend = session.connect(replace(session.prepare(), is_brief=True))
+    backend.accepts_shutdown = True
     cluster, known = run(_query(backend, moves=moves))
     assessment = Assessment(judge_health(cluster, known), known.mobilities)
     if as_json:
         emit(status_document(cluster, assessment))
+        require_pacemaker(cluster)
         return 0
     if errors := assessment.health.errors:
         tell(assessment.health, errors, cluster.taken_at)
         say("")
+    if (power := assessment.health.power) is not None:
+        for stage in list_stages(cluster, power):
+            say(f"{stage.status.glyph} {stage.name:<10} {stage.text}")
+        say("")
+    require_pacemaker(cluster)  # The tables would show a saved CIB as the present.
     _show(cluster, assessment, known.errors)
     if not moves and any(
         assessment.mobility_of(vm).kind is MobilityKind.UNKNOWN for vm in cluster.vms

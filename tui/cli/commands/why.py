@@ -11,6 +11,7 @@ from backends.analysis import placement
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import Grade
 from backends.analysis.placement import in_words
+from backends.analysis.power.state import observe_power
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
 from backends.guest import name_at
@@ -45,7 +46,7 @@ from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.present import LOOKS_BACK_S, look_up, tell, watch_migrations
+from tui.cli.present import LOOKS_BACK_S, look_up, require_pacemaker, tell, watch_migrations
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 
@@ -73,7 +74,9 @@ def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: 
     now = time.time()
     if at is None:
         backend = session.connect(session.prepare())
+        backend.accepts_shutdown = True
         run(_of_now(backend, subject, now - LOOKS_BACK_S, as_json=as_json, verbose=verbose))
+        require_pacemaker(backend.cluster)
         return ExitCode.DONE
     then = parse_time(at, now)
     record = session.connect_past(session.prepare())
@@ -147,14 +150,15 @@ def _tell_if_uneventful(record: ClusterHistory, explanation: Explanation) -> Non
 
 async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     await backend.settled()
-    await backend.wait_for_answer()
+    if not backend.cluster.shutdown:
+        await backend.wait_for_answer()
     cluster = await backend.with_domains()
     nodes = {node.name: node for node in cluster.nodes}
     subject = await name_at(backend, subject)
     name = resolve(subject, dict.fromkeys(nodes) | vm_names(cluster), "VM or node")
     if (vm := cluster.vm(name)) is not None:
         return await explain_placement(backend, cluster, vm)
-    return placement.of_node(cluster, nodes[name])
+    return placement.of_node(cluster, nodes[name], observe_power(cluster))
 
 
 async def _tell_findings(backend: Backend, explanation: Explanation) -> None:

@@ -26,6 +26,7 @@ from backends.model.cluster import (
 )
 from backends.model.migration import TOLERANCE, Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
+from backends.model.power import Power
 from backends.model.record import Life, Record, describe_settings
 from backends.pacemaker.secrets import redact_xml
 
@@ -51,6 +52,22 @@ def status_document(cluster: Cluster, assessment: Assessment) -> Document:
         "fencing": [_fencing(fencing) for fencing in cluster.fencing],
         "records": [_record(record) for record in cluster.records],
         "problems": [problem_document(health, cause) for cause in health.urgent],
+        "power": power_document(health.power),
+    }
+
+
+def power_document(power: Power | None) -> Document | None:
+    if power is None:
+        return None
+    activity = power.activity
+    return {
+        "state": power.state.value,
+        "operation": "start" if power.is_start else "shutdown",
+        "guests": [{"name": name, "node": node} for name, node in activity.guests],
+        "resources": list(activity.resources) if activity.are_resources_known else None,
+        "unknown_nodes": list(activity.unknown_nodes),
+        "pacemaker_nodes": list(power.pacemaker_nodes),
+        "silent_nodes": list(power.silent_nodes),
     }
 
 

@@ -42,9 +42,12 @@ def summarize(name: str, cluster: Cluster, health: Health, gaps: Sequence[Proble
     """`gaps`: warnings of the check itself."""
     problems, guests = (*health.urgent, *gaps), [presence(cluster, vm) for vm in cluster.vms]
     errors = sum(problem.grade is Grade.ERROR for problem in problems)
+    online = {node.name for node in cluster.nodes if node.state is NodeState.ONLINE}
+    if health.power is not None:
+        online &= set(health.power.pacemaker_nodes)
     metrics = {
         "nodes": len(cluster.nodes),
-        "nodes_online": sum(node.state is NodeState.ONLINE for node in cluster.nodes),
+        "nodes_online": len(online),
         "vms": len(cluster.vms),
         "vms_running": guests.count(Presence.RUNS) + guests.count(Presence.TWICE),
         "vms_down": sum(guest.is_outage for guest in guests),

@@ -11,6 +11,7 @@ from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
 from backends.model.cluster import Cluster
 from backends.model.record import Life, Record
+from backends.model.shutdown import parse_shutdown
 
 SIGN = 'echo "name=\\"$4\\" host=\\"alpha\\" value=\\"{}\\""'
 FRESH = SIGN.format("$(date +%s)")
@@ -86,3 +87,13 @@ async def test_heartbeat_is_deleted_at_the_end_unless_records_remain(cluster, se
     attrd.signs.add_to(cluster)
     await attrd.signs.give("1f", is_running=False)
     assert attrd.tool.with_suffix(".sent").read_text() == f"--private --name vmferry-1f {sent}\n"
+
+
+async def test_heartbeat_of_a_colleagues_shutdown_is_read(attrd):
+    marked = Cluster(shutdown=parse_shutdown({"web1": "nodes=alpha"}, {}))
+    attrd.install(f'[ "$4" = vmferry-shutdown-cluster ] || exit 78\n{FRESH}')
+    assert attrd.signs.add_to(marked).power_runs is None
+    following = asyncio.create_task(attrd.signs.follow())
+    await attrd.has_answer.wait()
+    following.cancel()
+    assert attrd.signs.add_to(marked).power_runs == ("shutdown-cluster",)

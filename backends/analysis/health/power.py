@@ -1,0 +1,68 @@
+"""A shutdown or a start as one problem, which replaces those that follow from it. Pure."""
+
+from __future__ import annotations
+
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.power.text import describe_power
+from backends.model.cluster import Cluster
+from backends.model.power import Power, PowerState
+from backends.model.shutdown import START_CLUSTER
+from backends.model.text import some_of
+
+START_KEY, RETRY_KEY = "U", "Z"
+_START = Step("start the cluster", START_CLUSTER, START_KEY)
+_EXPECTED_AT_REST = frozenset(
+    {
+        ProblemKind.SILENCE,
+        ProblemKind.NO_QUORUM,
+        ProblemKind.DOWN,
+        ProblemKind.NODE,
+        ProblemKind.SOURCE,
+        ProblemKind.DOCTOR,
+        ProblemKind.MOVE,
+    }
+)
+
+
+def judge_power(cluster: Cluster, power: Power | None) -> Problem:
+    """Judge a cluster with marks of a shutdown. For monitoring, stopped guests are an error."""
+    if power is None:
+        return _judge_leftover_marks(cluster)
+    text, steps = describe_power(cluster, power), _list_steps(power)
+    return Problem(Grade.ERROR, ProblemKind.SHUT_DOWN, text, fault="the shutdown", steps=steps)
+
+
+def is_expected(cluster: Cluster, power: Power, problem: Problem) -> bool:
+    """Return whether a problem is only the normal course of a shutdown or a start."""
+    if power.is_at_rest:
+        return problem.kind in _EXPECTED_AT_REST
+    if power.state is PowerState.STARTING and problem.kind is ProblemKind.DOWN:
+        is_due = any(mark.resource == problem.vm for mark in cluster.shutdown.resources)
+        return is_due and all(each.resource != problem.vm for each in cluster.failures)
+    return False
+
+
+def _list_steps(power: Power) -> tuple[Step, ...]:
+    if power.state is PowerState.OFF:
+        return (_START,)
+    if power.state is not PowerState.INCOMPLETE:
+        return ()
+    if power.is_start:
+        return (Step("repeat the start", START_CLUSTER, START_KEY),)
+    return (
+        Step("resolve that, and repeat the shutdown", "vmferry shutdown-cluster", RETRY_KEY),
+        Step("or start the cluster again", START_CLUSTER, START_KEY),
+    )
+
+
+def _judge_leftover_marks(cluster: Cluster) -> Problem:
+    marks = cluster.shutdown
+    if marks.why_unreadable:
+        return Problem(Grade.ERROR, ProblemKind.SHUT_DOWN, marks.why_unreadable)
+    names = [*(each.node for each in marks.nodes), *(each.resource for each in marks.resources)]
+    return Problem(
+        Grade.ERROR if cluster.stale_pacemaker() else Grade.WARNING,
+        ProblemKind.SHUT_DOWN,
+        f"`{START_CLUSTER}` has yet to restore the settings of {some_of(names)}",
+        steps=(Step("finish the start", START_CLUSTER, START_KEY),),
+    )

@@ -1,0 +1,19 @@
+"""Switches the demo's nodes on again after all were powered off, since no visitor can."""
+
+from __future__ import annotations
+
+from backends.clusters.simulated.state import State
+
+OFF_S = 25.0
+LAST_NODE_LATE_S = 25.0
+"""Long enough to see what a start offers while it waits for a node."""
+
+
+def restore_power(state: State) -> None:
+    """Schedule the boot of all nodes, if all are off and would stay so."""
+    hosts = list(state.hosts.values())
+    if any(host.alive or host.next_at is not None for host in hosts):
+        return
+    for host in hosts:
+        host.next_at = state.now + OFF_S
+    hosts[-1].next_at = state.now + OFF_S + LAST_NODE_LATE_S
