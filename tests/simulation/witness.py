@@ -79,7 +79,6 @@ class Witness:
     def look(self) -> list[Harm]:
         """Return the harm that was done since the last look."""
         state, new, lasting, places = self.state, self._list_new_fencings(), [], set()
-        has_no_storage = is_storage_stopped(state)
         for vm, guest in state.all_guests.items():
             before, boot = self.boots[vm], get_boot(state, guest)
             self.boots[vm] = boot
@@ -91,7 +90,7 @@ class Witness:
                 new += self._describe_stop(vm, before)
             if boot is not None and here & self.stale:
                 lasting.append(Harm(vm, STALE, boot))
-            if boot is not None and has_no_storage:
+            if boot is not None and _has_lost_storage(state, guest):
                 lasting.append(Harm(vm, NO_STORAGE, boot))
             self._note_places(guest)
         if state.unsettled:
@@ -147,7 +146,15 @@ class Witness:
 
 def is_storage_stopped(state: State) -> bool:
     names = STORAGE, resources.instance_of(STORAGE)
-    return any(state.meta.get(name, {}).get("target-role") == "Stopped" for name in names)
+    roles = (state.meta.get(name, {}).get("target-role", "") for name in names)
+    return "stopped" in map(str.casefold, roles)
+
+
+def _has_lost_storage(state: State, guest: Guest) -> bool:
+    """Tell whether the storage has stopped everywhere, or with Pacemaker on the guest's node."""
+    if STORAGE not in state.clones or state.maintenance:
+        return False
+    return is_storage_stopped(state) or any(state.hosts[node].has_left for node in guest.runs_on)
 
 
 def list_settings(state: State) -> set[str]:

@@ -223,7 +223,7 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
     monitor = {"id": f"{guest.id}-monitor", "name": MONITOR}
     etree.SubElement(operations, "op", monitor, interval=f"{_MONITORED_EVERY_MS // 1000}s")
     for name, timeout_s, on_fail in (
-        ("stop", guest.stop_timeout_s, None),
+        ("stop", guest.stop_timeout_s, guest.stop_on_fail),
         ("migrate_to", guest.migrate_to_timeout_s, guest.on_fail),
         ("migrate_from", guest.migrate_from_timeout_s, guest.migrate_from_on_fail),
     ):

@@ -173,7 +173,7 @@ def _remove(guest: Guest, name: str) -> None:
     if name == "migrate_from":
         guest.migrate_from_timeout_s = guest.migrate_from_on_fail = None
     elif name == "stop":
-        guest.stop_timeout_s = None
+        guest.stop_timeout_s = guest.stop_on_fail = None
     else:
         guest.migrate_to_timeout_s, guest.on_fail, guest.tuning = None, None, {}
         guest.migration_parameters = {}
@@ -233,6 +233,7 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
         guest.migrate_from_on_fail = options.get("on-fail", guest.migrate_from_on_fail)
     elif name == "stop":
         guest.stop_timeout_s = timeout_s or guest.stop_timeout_s
+        guest.stop_on_fail = options.get("on-fail", guest.stop_on_fail)
     else:
         guest.migrate_to_timeout_s = timeout_s or guest.migrate_to_timeout_s
         guest.on_fail = options.get("on-fail", guest.on_fail)

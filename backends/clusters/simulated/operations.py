@@ -205,7 +205,7 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
     elif activity.source is not None and not _waits_for_slow_dependent(state, guest):
         guest.orphaned_copy = None
         op_history.cancel_monitor(guest, activity.source)
-        _enter(state, guest, activity, Stage.STOP, power_button.begin_stop(state, guest))
+        _enter(state, guest, activity, Stage.STOP, power_button.begin_stop(state, guest, activity))
 
 
 def _waits_for_slow_dependent(state: State, guest: Guest) -> bool:
@@ -397,7 +397,13 @@ def _cannot_stop(state: State, node: str) -> bool:
 def _fail_stop(state: State, guest: Guest, node: str) -> None:
     why = f"{guest.domain}: libvirt did not answer"
     op_history.record_result(state, guest, node, "stop", 1, _TIMED_OUT, why)
-    node_faults.kill(state, node)
+    if guest.stop_on_fail != "block":
+        node_faults.kill(state, node)
+        return
+    guest.failed = guest.blocked = True
+    if guest.clean_boot == guest.boots:
+        guest.run_on(())
+    state.engage(guest, None)
 
 
 def complete_failed_migrate_to(state: State, guest: Guest) -> None:

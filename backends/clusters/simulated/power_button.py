@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from backends.clusters.simulated.state import Guest, Stage, State
+from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.pacemaker.config.options import shutdown_limit_s
 
 _USUAL_SHUTDOWN_S = (1.5, 3.0)
@@ -19,23 +19,24 @@ def press(state: State, guest: Guest) -> None:
     guest.shutdown_left_s = usual_s if guest.shutdown_s is None else guest.shutdown_s
 
 
-def begin_stop(state: State, guest: Guest) -> float:
+def begin_stop(state: State, guest: Guest, activity: Activity) -> float:
     """Press the button once, as the agent does, and return how long its stop will take."""
+    activity.agent_limit_s = _get_agent_limit_s(guest)
     if not any(node in guest.runs_on for node in (guest.host, guest.half_on)):
         return state.random.uniform(*_USUAL_SHUTDOWN_S)
     press(state, guest)
-    return min(_get_time_to_end_s(guest), get_agent_limit_s(guest))
+    return min(_get_time_to_end_s(guest), activity.agent_limit_s)
 
 
 def update_stop(state: State, guest: Guest) -> None:
     """Adjust a running stop after the guest was paused, resumed or asked again."""
     activity = guest.activity
     if activity is not None and activity.stage is Stage.STOP:
-        destroyed_in_s = activity.since + get_agent_limit_s(guest) - state.now
+        destroyed_in_s = activity.since + activity.agent_limit_s - state.now
         activity.left_s = min(_get_time_to_end_s(guest), destroyed_in_s)
 
 
-def get_agent_limit_s(guest: Guest) -> float:
+def _get_agent_limit_s(guest: Guest) -> float:
     """Return how long the agent waits before it destroys the domain."""
     timeout = {} if guest.stop_timeout_s is None else {"timeout": f"{guest.stop_timeout_s:g}s"}
     limit_s = shutdown_limit_s(timeout, guest.parameters)

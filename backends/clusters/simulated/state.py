@@ -76,6 +76,8 @@ class Activity(Struct):
     left_s: float
     copy: PreCopy | None = None
     rate_bytes_per_s: float = 0.0
+    agent_limit_s: float = 0.0
+    """How long the agent's stop waits for the guest. A later change of the timeout is too late."""
     is_asked_again: bool = False
     """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
 
@@ -195,6 +197,7 @@ class Guest(Struct):
     on_fail: str | None = None
     """The `on-fail` of its migrate_to."""
     migrate_from_on_fail: str | None = None
+    stop_on_fail: str | None = None
     migrate_to_timeout_s: float | None = 120.0
     migrate_from_timeout_s: float | None = 60.0
     stop_timeout_s: float | None = 180.0
@@ -297,7 +300,10 @@ class Guest(Struct):
 
     @property
     def stays_failed(self) -> bool:
-        """Whether `on-fail=block` holds for the operation of the migration that has failed."""
+        """Whether `on-fail=block` holds for the stop or the migration that has failed."""
+        last = self.history.get((self.host or "", "last"))
+        if self.failed and last and last.task == "stop" and last.rc not in (0, PENDING_RC):
+            return self.stop_on_fail == "block"
         if self.half_on is None or self.host is None:
             return False
         arrival = self.history.get((self.host, "migrate_from"))

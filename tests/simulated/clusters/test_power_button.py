@@ -85,3 +85,12 @@ def test_nodes_that_return_together_from_a_power_cut_are_not_fenced(world):
         world.boot(node)
     world.advance(30)
     assert (get_fate(world), world.state.fencing) == ("running", [])
+
+
+@pytest.mark.parametrize("on_fail", [None, "block"])
+def test_failed_stop_fences_the_node_unless_it_blocks(world, on_fail):
+    guest = world.guest("web")
+    guest.stop_on_fail, guest.shutdown_s = on_fail, math.inf
+    world.stop_libvirt(guest.host)
+    run(world, STOP, 70)
+    assert (guest.blocked, bool(world.state.fencing)) == (bool(on_fail), not on_fail)
