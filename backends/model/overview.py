@@ -87,6 +87,8 @@ class Overview(Struct, frozen=True):
     rows: tuple[Row, ...] = ()
     nodes: tuple[NodeRow, ...] = ()
     memory: tuple[Memory, ...] = ()
+    shows_memory: bool = True
+    """Whether a reader needs the memory. The JSON always has it."""
 
 
 class Editable(Flag):

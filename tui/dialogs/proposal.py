@@ -160,7 +160,8 @@ def _memory(overview: Overview) -> Iterator[Line]:
         Content("").join(styled(text, _tone_of(each)) for text, each in cells).rstrip()
         for cells in tabulate_memory(overview.memory)
     )
-    if overview.memory and not overview.nodes:  # The rows of nodes have their own.
+    # The rows of nodes have their own.
+    if overview.memory and overview.shows_memory and not overview.nodes:
         yield Figure(Content("\n").join(lines), styled("Memory", Tone.MUTED))
 
 

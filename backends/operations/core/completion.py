@@ -365,9 +365,11 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     doubts = (each for each in draft.facts.report.findings if each.doubt is Doubt.CANNOT_ASK)
     unanswered = {each.node for each in doubts if each.node and each.code is Code.NO_ANSWER}
     standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
+    # A shutdown of the cluster resumes paused guests, and judges their time itself.
+    stopped = () if draft.stops_cluster else draft.stopped
     warnings = (
-        *warn_of_pauses(cluster, targets, draft.stopped),
-        *limits_of(cluster, (vm for vm in draft.stopped if vm not in draft.powered_off)),
+        *warn_of_pauses(cluster, targets, stopped),
+        *limits_of(cluster, (vm for vm in stopped if vm not in draft.powered_off)),
         *filter(None, (why_start_fails(cluster, action) for action in actions)),
         *(
             f"the migration of {action.resource} is expected to fail: {why}"

@@ -49,7 +49,9 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     folded = [busy_text([*busy.values()])] if busy and is_steered else []
     return replace(
         proposal,
-        overview=Overview(rows, proposal.node_rows, memory),
+        overview=Overview(
+            rows, proposal.node_rows, memory, shows_memory=not proposal.stops_cluster
+        ),
         overfilled=tuple(dict.fromkeys((*proposal.overfilled, *overfilled))),
         effects=(
             *_name_bystanders(proposal),

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from backends.model.cluster import Cluster
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.errors import ClusterStopped, Refused, VmferryError, WorkflowFailed
 from backends.model.fencings import list_new_fencings
 from backends.model.plan import Command
 from backends.model.shutdown import START_CLUSTER
@@ -18,18 +18,23 @@ from backends.operations.core.steps import Stage, is_calm
 from backends.operations.power import edits, nodes
 from backends.operations.power.checks import (
     describe_active,
+    describe_update,
     list_active_services,
     list_active_vms,
     list_servers,
-    mark_nodes,
     why_harmful,
     why_not_now,
 )
+from backends.operations.power.deadline.sights import list_destroyed
+from backends.operations.power.guests import list_forced, plan_resume
 from backends.operations.power.journal import journaled
-from backends.operations.power.obstacles import Survey, survey_nodes
+from backends.operations.power.obstacles import Survey, list_still_updating, survey_nodes
 from backends.operations.power.options import Depth, ShutdownOptions
+from backends.operations.power.reach import EarlyEnd, Obstacle
 from backends.operations.rescue.supervision import supervise
 
+OVERTAKEN = "another shutdown may be ahead of this one; if the nodes stay on, repeat the shutdown"
+"""The advice if Pacemaker ends meanwhile. Starting it, as is usual, could fence a node."""
 _KIND = "shutdown-cluster"
 _IDLE_S = 30.0
 """What an idle cluster has not begun to stop after this long will not stop."""
@@ -43,10 +48,12 @@ async def shut_down_carefully(
     try:
         await shutdown.carry_out()
     except VmferryError as error:
+        if isinstance(error, ClusterStopped) or shutdown.has_lost_pacemaker:
+            raise WorkflowFailed(shutdown.describe_failure(error), fix=OVERTAKEN) from error
         if not run.cluster.shutdown and not isinstance(error, WorkflowFailed):
             raise
         raise WorkflowFailed(
-            with_reason(f"the shutdown has ended early{shutdown.progress}", error.text),
+            shutdown.describe_failure(error),
             fix=f"{error.fix or 'resolve that'}, then repeat the shutdown; "
             f"`{START_CLUSTER}` reverts it",
         ) from error
@@ -58,12 +65,36 @@ class _Shutdown:
     def __init__(self, options: ShutdownOptions, planned: Sequence[Command], run: Run) -> None:
         self._options, self._commands = options, planned
         self._run = run
-        self._earlier_fencing = run.cluster.fencing
-        self.progress = ""
-        """How far it has got, for the message of a failure."""
+        self._until = options.depth.name.lower()
+        self._before = run.cluster
+        self._forced: list[str] = []
+        self._progress = EarlyEnd.AMONG_GUESTS
+
+    @property
+    def has_lost_pacemaker(self) -> bool:
+        """Whether Pacemaker has ended during a shutdown, before this run came to stop it."""
+        now = self._run.cluster
+        if self._before.stale_pacemaker() or self._progress >= EarlyEnd.AFTER_STORAGE:
+            return False
+        return bool(now.shutdown and now.stale_pacemaker())
+
+    def describe_failure(self, error: VmferryError) -> str:
+        what = with_reason(f"the shutdown has ended early, {self._progress.text}", error.text)
+        return "; ".join((what, *self._list_harm()))
+
+    def _list_harm(self) -> list[str]:
+        """Return what any last line has to say, however the run ends."""
+        new = list_new_fencings(self._before.fencing, self._run.cluster.fencing)
+        fenced = sorted({each.node for each in new if each.status == "success"})
+        harm = [f"{name} was fenced meanwhile" for name in fenced]
+        if self._forced:
+            harm.append(f"the power of {all_of(self._forced)} was cut without a clean shutdown")
+        return harm
 
     async def carry_out(self) -> None:
         run, depth = self._run, self._options.depth
+        if obstacle := why_not_now(run.cluster, depth, has_writes=False):
+            raise Refused(obstacle.text)
         if run.cluster.stale_pacemaker() is None:
             await run.require_permission(self._commands)
         async with supervise(run):
@@ -78,70 +109,98 @@ class _Shutdown:
         if depth >= Depth.PACEMAKER:
             enabled = await nodes.try_round(run, nodes.plan_disabling(run.cluster, survey.nodes))
             await nodes.send_rounds(run, nodes.plan_stop(run.cluster, survey.nodes))
-            self.progress, result = (
-                ", after Pacemaker",
-                "all guests, storage and Pacemaker have stopped",
-            )
+            self._progress = EarlyEnd.AFTER_PACEMAKER
+            result = "all guests, storage and Pacemaker have stopped"
         if depth is Depth.NODES:
-            await self._power_off(names := [each.node for each in survey.nodes])
+            names = [each.node for each in survey.nodes]
+            await self._power_off(names, await list_still_updating(run.backend, survey.updating))
             result += f", and {all_of(names)} {'are' if names[1:] else 'is'} powering off"
         if enabled:
             result += f"; Pacemaker may start at boot on {all_of(enabled)}, and fence a late node"
-        new = list_new_fencings(self._earlier_fencing, run.cluster.fencing)
-        for name in sorted({each.node for each in new if each.status == "success"}):
-            result += f"; {name} was fenced meanwhile"
+        result = "; ".join((result, *self._list_harm()))
         result += "".join(f"; {name} did not answer" for name in survey.absent)
         run.say(Stage.DONE, f"{result}. `{START_CLUSTER}` starts the cluster again")
 
     async def _stop_resources(self, run: Run) -> Survey:
         owner, depth = run.life.owner, self._options.depth
-        await _stop(run, partial(edits.stop_vms, owner=owner), list_active_vms)
-        self.progress = ", before the storage"
+        await self._stop_guests(run)
         survey = await _require_no_guests(run)
         if depth is Depth.GUESTS:
             return survey
+        self._progress = EarlyEnd.AFTER_GUESTS
         _require_none(survey.leases, "leave the lockspace with `sanlock client rem_lockspace`")
-        self.progress = ", after the guests"
+        self._progress = EarlyEnd.AMONG_STORAGE
         await _stop(
-            run.allowing(()), partial(edits.stop_services, owner=owner), list_active_services
+            run.allowing(()),
+            partial(edits.stop_services, owner=owner, until=self._until),
+            list_active_services,
         )
         survey = await _require_no_guests(run)
         _require_none(survey.lockspaces, "unmount or deactivate that on all nodes")
         servers = list_servers(survey, self._options)
         _require_none(servers, "follow the storage's manual, add --storage-prepared")
-        self.progress = ", after the storage"
+        self._progress = EarlyEnd.AFTER_STORAGE
         if depth >= Depth.PACEMAKER:
-            for command in mark_nodes(survey.nodes, run.cluster):
+            for command in edits.mark_nodes(run.cluster, survey.nodes, owner, until=self._until):
                 await run.allowing(()).change(command, Stage.PREPARING)
             _require_still_stopped(run.cluster)
         return survey
 
-    async def _power_off(self, names: Sequence[str]) -> None:
-        """Power off all nodes, even if that fails for one: nothing runs on them any more."""
+    async def _stop_guests(self, run: Run) -> None:
+        write = partial(edits.stop_vms, owner=run.life.owner, until=self._until)
+        if plan_resume(run.cluster) or run.cluster.migrations:
+            await run.wait_for_migrations()  # A guest may arrive paused.
+            await _require_harmless(run, write)
+            resumes = plan_resume(run.cluster)
+            await nodes.try_round(run, [resumes[vm] for vm in resumes if vm in run.stoppable])
+        try:
+            await _stop(run, write, list_active_vms)
+        finally:
+            # The operation history ends with Pacemaker.
+            self._forced = list_forced(self._before, run.cluster)
+        # The agent also cuts the power at once if libvirt refuses to shut a guest down.
+        destroyed = await asyncio.gather(*(self._list_destroyed(e.name) for e in run.cluster.nodes))
+        self._forced = sorted(set(self._forced).union(*destroyed))
+
+    async def _list_destroyed(self, node: str) -> list[str]:
+        vms = {vm.domain or vm.id: vm.id for vm in self._before.vms if node in vm.nodes}
+        if not vms:
+            return []
+        return [vms[name] for name in await list_destroyed(self._run.backend, node, vms)]
+
+    async def _power_off(self, names: Sequence[str], updating: Sequence[str]) -> None:
+        """Power off all nodes, even if that fails for one: nothing runs on them any more. A node
+        that is `updating` stays on, since it might not boot with half an update."""
         run, command = self._run, self._options.command
-        groups, own = await nodes.order_nodes(run.backend, names)
+        due = [name for name in names if name not in updating]
+        groups, own = await nodes.order_nodes(run.backend, due)
+        spared = [f"{describe_update(name)}, which stays on" for name in updating]
         failures: list[str] = []
         for group in groups:
             if own in group:
                 last = f"vmferry ends with {own}. `{START_CLUSTER}` starts the cluster again"
-                run.say(Stage.CHANGING, "; ".join((*failures, last)))
+                run.say(Stage.CHANGING, "; ".join((*failures, *spared, *self._list_harm(), last)))
             steps = (nodes.power_off(run, name, command, waits=name != own) for name in group)
             failures += filter(None, await asyncio.gather(*steps))
-        _require_none(failures, "check the command that powers a node off")
+        if failures:
+            _require_none([*failures, *spared], "check the command that powers a node off")
+        _require_none(spared, "wait until the update has ended")
+
+
+async def _require_harmless(run: Run, write: Callable[[Cluster], edits.Write]) -> None:
+    actions = await predict_side_effects(run.backend, write(run.cluster))
+    if obstacle := why_not_now(run.cluster, Depth.GUESTS, has_writes=True):
+        raise Refused(obstacle.text)
+    if why := why_harmful(run.cluster, actions):
+        raise Refused(why)
 
 
 async def _stop(
     run: Run, write: Callable[[Cluster], edits.Write], list_active: Callable[[Cluster], list[str]]
 ) -> None:
     """Disable resources, and wait until they have stopped. Raises `VmferryError`."""
-
-    async def check() -> None:
-        actions = await predict_side_effects(run.backend, write(run.cluster))
-        if why := why_not_now(run.cluster, has_writes=True) or why_harmful(run.cluster, actions):
-            raise Refused(why)
-
     if write(run.cluster):
-        await run.change(write, Stage.CHANGING, check=check)
+        await run.change(write, Stage.CHANGING, check=partial(_require_harmless, run, write))
     elif run.cluster.stale_pacemaker() and not list_active(run.cluster):
         return
     if active := list_active(run.cluster):
@@ -174,6 +233,6 @@ def _require_still_stopped(cluster: Cluster) -> None:
         raise WorkflowFailed(f"somebody has enabled {some_of(enabled)} meanwhile")
 
 
-def _require_none(obstacles: Sequence[str], fix: str) -> None:
+def _require_none(obstacles: Sequence[Obstacle | str], fix: str) -> None:
     if obstacles:
-        raise WorkflowFailed("; ".join(obstacles), fix=fix)
+        raise WorkflowFailed("; ".join(map(str, obstacles)), fix=fix)

@@ -5,28 +5,38 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.stops import stopped_guests, why_fenced
-from backends.model import commands
 from backends.model.cluster import Cluster
-from backends.model.plan import Action, ActionKind, Command
-from backends.model.shutdown import NodeMark
+from backends.model.plan import Action, ActionKind
+from backends.model.resources import Resource
 from backends.model.text import some_of
 from backends.operations.power import edits
 from backends.operations.power.obstacles import Survey
-from backends.operations.power.options import ShutdownOptions
+from backends.operations.power.options import Depth, ShutdownOptions
+from backends.operations.power.reach import Kind, Obstacle
 
 
-def list_servers(survey: Survey, options: ShutdownOptions) -> Sequence[str]:
+def list_servers(survey: Survey, options: ShutdownOptions) -> Sequence[Obstacle]:
     return () if options.is_storage_prepared else survey.servers
 
 
-def why_not_now(cluster: Cluster, *, has_writes: bool) -> str | None:
+def why_not_now(cluster: Cluster, depth: Depth, *, has_writes: bool) -> Obstacle | None:
+    """Return what keeps the shutdown from beginning."""
+    if why := cluster.shutdown.why_unreadable:
+        return Obstacle(Kind.UNREADABLE_MARKS, why)
     silence = cluster.stale_pacemaker()
     if silence is not None and (has_writes or not cluster.shutdown):
-        return f"Pacemaker does not answer on any node ({silence.reason})"
-    if has_writes and cluster.maintenance:
-        return "the cluster is in maintenance mode, so Pacemaker would stop nothing"
+        text = f"Pacemaker does not answer on any node ({silence.reason})"
+        return Obstacle(Kind.NO_PACEMAKER, text)
+    # In maintenance mode, the running VMs are unmanaged, and so there is no write for them.
+    active = list_active_vms(cluster)
+    if depth >= Depth.STORAGE:
+        active += list_active_services(cluster)
+    if cluster.maintenance and (has_writes or active):
+        text = "the cluster is in maintenance mode, so Pacemaker would stop nothing"
+        return Obstacle(Kind.MAINTENANCE_MODE, text)
     if has_writes and cluster.quorum is False and cluster.no_quorum_policy != "ignore":
-        return "the cluster has no quorum, so other nodes might keep running the VMs"
+        text = "the cluster has no quorum, so other nodes might keep running the VMs"
+        return Obstacle(Kind.NO_QUORUM, text)
     return None
 
 
@@ -47,20 +57,28 @@ def list_active_services(cluster: Cluster) -> list[str]:
     return [each.id for each in edits.list_services(cluster) if each.roles or each.pending]
 
 
-def describe_active(cluster: Cluster, names: Iterable[str]) -> Iterator[str]:
-    by_reason: dict[str | None, list[str]] = {}
+def describe_active(cluster: Cluster, names: Iterable[str]) -> Iterator[Obstacle]:
+    """Yield why these VMs or services stay active, with one obstacle for each reason."""
+    groups: dict[tuple[Kind, str | None], list[str]] = {}
     for name in names:
-        vm, service = cluster.vm(name), cluster.resource(name)
-        why = edits.why_unstoppable(cluster, vm) if vm else None
-        by_reason.setdefault(
-            "it is unmanaged" if service and not service.managed else why, []
-        ).append(name)
-    for why, group in by_reason.items():
-        listed = some_of(group)
-        yield f"{listed} cannot be stopped ({why})" if why else f"{listed} did not stop"
+        if (vm := cluster.vm(name)) is not None:
+            key = Kind.UNSTOPPABLE_VM, edits.why_unstoppable(cluster, vm)
+        else:
+            service = cluster.resource(name)
+            key = Kind.UNSTOPPABLE_RESOURCE, why_service_stays(service) if service else None
+        groups.setdefault(key, []).append(name)
+    for (kind, why), group in groups.items():
+        fate = f"cannot be stopped ({why})" if why else "did not stop"
+        yield Obstacle(kind, f"{some_of(group)} {fate}", tuple(group))
 
 
-def mark_nodes(marks: Sequence[NodeMark], cluster: Cluster) -> list[Command]:
-    known = {each.node for each in cluster.shutdown.nodes}
-    due = () if cluster.stale_pacemaker() else (each for each in marks if each.node not in known)
-    return [*map(commands.mark_for_shutdown, due)]
+def why_service_stays(service: Resource) -> str | None:
+    if not service.roles:
+        return None
+    if not service.managed:
+        return "it is unmanaged"
+    return "it is blocked" if service.blocked else None
+
+
+def describe_update(node: str) -> Obstacle:
+    return Obstacle(Kind.UPDATE, f"an update is still running on {node}", nodes=(node,))

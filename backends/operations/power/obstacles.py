@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from msgspec import Struct
@@ -15,7 +15,9 @@ from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.shutdown import NodeMark
 from backends.model.text import all_of, some_of
+from backends.model.update import is_update_process
 from backends.operations.core.guests import DOMAINS, PROCESSES, list_guests
+from backends.operations.power.reach import Kind, Obstacle
 from backends.pacemaker.cib.dependencies import read_dependencies
 from backends.pacemaker.cib.locations import members_of
 from backends.pacemaker.config.resolver import ResolvedConfig
@@ -27,7 +29,7 @@ _LOCKSPACE = re.compile(r"^s [^:]*:\d+:(/.*):\d+", re.MULTILINE)
 
 
 class Survey(Struct, frozen=True):
-    """What the nodes have answered. Obstacles are sentences."""
+    """What the nodes have answered."""
 
     nodes: tuple[NodeMark, ...]
     """The nodes that are up, with their cluster services."""
@@ -35,14 +37,16 @@ class Survey(Struct, frozen=True):
     """The nodes that are outside the cluster, and do not answer."""
     guests: Mapping[str, str]
     """The node of each running guest that has a resource."""
-    other_guests: tuple[str, ...]
-    """Obstacles: guests without a resource, and nodes that may have some."""
-    leases: tuple[str, ...]
-    """Obstacles: sanlock's lockspaces that an unmount would break."""
-    servers: tuple[str, ...]
-    """Obstacles: storage that the nodes serve, and that needs a shutdown of its own."""
-    lockspaces: tuple[str, ...]
-    """Obstacles, once all resources have stopped: DLM's lockspaces."""
+    other_guests: tuple[Obstacle, ...]
+    """Guests without a resource, and nodes that may have some."""
+    leases: tuple[Obstacle, ...]
+    """sanlock's lockspaces that an unmount would break."""
+    servers: tuple[Obstacle, ...]
+    """Storage that the nodes serve, and that needs a shutdown of its own."""
+    lockspaces: tuple[Obstacle, ...]
+    """DLM's lockspaces. They count once all resources have stopped."""
+    updating: tuple[str, ...] = ()
+    """The nodes on which the update of a rolling reboot still runs."""
 
 
 async def survey_nodes(backend: Backend) -> Survey:
@@ -72,30 +76,68 @@ async def survey_nodes(backend: Backend) -> Survey:
             continue
         nodes.append(NodeMark(node, read_cluster_units(facts.outputs)))
         if not is_complete(facts):
-            others.append(f"it is not known what runs on {node} ({facts.error or 'no answer'})")
+            others.append(_describe_silence(facts))
             continue
-        domains = sorted(list_guests(facts) or ())
-        guests |= {vms[name]: node for name in domains if name in vms}
-        others += [
-            f"{name} runs on {node} without a resource" for name in domains if name not in vms
-        ]
+        for name in sorted(list_guests(facts) or ()):
+            if name in vms:
+                guests[vms[name]] = node
+            else:
+                text = f"{name} runs on {node} without a resource"
+                others.append(Obstacle(Kind.GUEST_WITHOUT_RESOURCE, text, (name,), (node,)))
         leases += [*_judge_leases(node, facts.outputs[STATUS.name].stdout, mounts)]
         if spaces := facts.outputs[DLM.name].lines:
-            lockspaces.append(f"{node} still uses DLM for {some_of(spaces)}")
+            text = f"{node} still uses DLM for {some_of(spaces)}"
+            lockspaces.append(Obstacle(Kind.DLM, text, nodes=(node,)))
         daemons = parse_daemons(facts.outputs[probes.PROCESSES.name])
         if not daemons:
-            unlisted.append(f"it is not known whether {node} serves storage, since `ps` fails")
+            text = f"it is not known whether {node} serves storage, since `ps` fails"
+            unlisted.append(Obstacle(Kind.STORAGE_SERVER, text, nodes=(node,)))
         if mounts and "sanlock" in daemons and not facts.outputs[STATUS.name].ok:
-            leases.append(f"sanlock does not list its lockspaces, so an unmount could reset {node}")
+            text = f"sanlock does not list its lockspaces, so an unmount could reset {node}"
+            leases.append(Obstacle(Kind.SANLOCK, text, nodes=(node,)))
         for kind, _, _ in find_services(daemons):
-            servers.setdefault(kind.name, {})[node] = None
-    served = tuple(
-        f"{kind} runs on {all_of(on)}, and its shutdown needs steps that vmferry does not know"
-        for kind, on in servers.items()
-        if kind not in _STOPPED_BY_SYSTEMD
+            if kind.name not in _STOPPED_BY_SYSTEMD:
+                servers.setdefault(kind.name, {})[node] = None
+    return Survey(
+        nodes=tuple(nodes),
+        absent=absent,
+        guests=guests,
+        other_guests=tuple(others),
+        leases=tuple(leases),
+        servers=(*(_describe_server(name, tuple(on)) for name, on in servers.items()), *unlisted),
+        lockspaces=tuple(lockspaces),
+        updating=tuple(node for node, facts in answers.items() if _is_updating(facts)),
     )
-    served += tuple(unlisted)
-    return Survey((*nodes,), absent, guests, (*others,), (*leases,), served, (*lockspaces,))
+
+
+async def list_still_updating(backend: Backend, nodes: Sequence[str]) -> list[str]:
+    """Return those of these updating nodes whose update is not known to have ended."""
+    answers = await backend.examine(dict.fromkeys(nodes, (PROCESSES,)))
+    return [
+        node
+        for node, facts in answers.items()
+        if _is_updating(facts) or not facts.outputs.get(PROCESSES.name, NO_ANSWER).ok
+    ]
+
+
+def _is_updating(facts: Facts) -> bool:
+    return any(map(is_update_process, facts.outputs.get(PROCESSES.name, NO_ANSWER).lines))
+
+
+def _describe_silence(facts: Facts) -> Obstacle:
+    if facts.denied:
+        kind = Kind.NO_LOGIN
+    elif facts.error:
+        kind = Kind.SILENT_NODE
+    else:
+        kind = Kind.UNKNOWN_GUESTS
+    text = f"it is not known what runs on {facts.node} ({facts.error or 'no answer'})"
+    return Obstacle(kind, text, nodes=(facts.node,))
+
+
+def _describe_server(storage: str, nodes: tuple[str, ...]) -> Obstacle:
+    why = "its shutdown needs steps that vmferry does not know"
+    return Obstacle(Kind.STORAGE_SERVER, f"{storage} runs on {all_of(nodes)}, and {why}", (), nodes)
 
 
 def _is_absent(cluster: Cluster, facts: Facts) -> bool:
@@ -118,8 +160,9 @@ def _list_mounts_without_sanlock(cib: bytes) -> dict[str, str]:
     }
 
 
-def _judge_leases(node: str, status: str, mounts: Mapping[str, str]) -> Iterator[str]:
+def _judge_leases(node: str, status: str, mounts: Mapping[str, str]) -> Iterator[Obstacle]:
     paths = [*map(PurePosixPath, _LOCKSPACE.findall(status))]
     for name, directory in mounts.items():
         if any(path.is_relative_to(directory) for path in paths):
-            yield f"sanlock has a lockspace in {directory}, so stopping {name} could reset {node}"
+            text = f"sanlock has a lockspace in {directory}, so stopping {name} could reset {node}"
+            yield Obstacle(Kind.SANLOCK, text, (name,), (node,))

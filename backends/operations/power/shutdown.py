@@ -2,55 +2,54 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain
 
-from msgspec import Struct
-
+from backends.aio.threads import run_in_thread
 from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
 from backends.model import commands
 from backends.model.cluster import Cluster
-from backends.model.plan import ActionKind, Command
+from backends.model.errors import ClusterStopped
+from backends.model.overview import Fate, Row
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
-from backends.model.shutdown import START_CLUSTER
-from backends.model.text import all_of, some_of
 from backends.operations.core.completion import complete
 from backends.operations.core.marks import new_owner
-from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
-from backends.operations.power import edits, nodes
-from backends.operations.power.careful import shut_down_carefully
-from backends.operations.power.checks import (
-    describe_active,
-    list_active_services,
-    list_active_vms,
-    list_servers,
-    mark_nodes,
-    why_harmful,
-    why_not_now,
-)
+from backends.operations.power import checks, course, edits, foresight, nodes
+from backends.operations.power.careful import OVERTAKEN, shut_down_carefully
+from backends.operations.power.course import ShutdownPlan
+from backends.operations.power.duration import estimate_duration
+from backends.operations.power.guests import plan_resume
 from backends.operations.power.journal import DOING
 from backends.operations.power.obstacles import Survey, survey_nodes
 from backends.operations.power.options import Depth, ShutdownOptions
+from backends.operations.power.reach import EarlyEnd, Kind, Obstacle
+
+ShutdownProposal = Proposal[ShutdownPlan]
+_STEPS_AS_NEEDED = (
+    "until each guest is off, its stop gets all the time there is, and on-fail=block",
+    "besides the commands below, vmferry uses virsh on any guest that needs it",
+)
 
 
-class ShutdownPlan(Struct, frozen=True):
-    options: ShutdownOptions
-    serves_storage: bool
-    """Whether the nodes serve storage that the operator has to prepare."""
-    commands: tuple[Command, ...] = ()
-    """With edits in place of patches, for the check of permissions."""
+async def propose_shutdown(context: Context, options: ShutdownOptions) -> ShutdownProposal:
+    """Plan what is left of the shutdown. With a deadline, the plan has no refusal. Raises what
+    `Backend.simulate` raises."""
+    try:
+        return await _propose(context, options)
+    except ClusterStopped as error:
+        raise ClusterStopped(error.what, where=error.where, fix=OVERTAKEN) from error
 
 
-async def propose_shutdown(context: Context, options: ShutdownOptions) -> Proposal[ShutdownPlan]:
-    """Plan what is left of the shutdown. Raises what `Backend.simulate` raises."""
-    backend, owner = context.backend, new_owner("", "TIME")
-    survey = await survey_nodes(backend)
-    cluster = backend.cluster
-    draft = Proposal(
+def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
+    """Return the part of a proposal for which no node has to answer."""
+    return Proposal(
         context=context,
-        plan=ShutdownPlan(options, bool(survey.servers)),
+        plan=plan,
         run=_run,
         name="",
         title="Shut down the cluster",
@@ -58,83 +57,161 @@ async def propose_shutdown(context: Context, options: ShutdownOptions) -> Propos
         doing=DOING["shutdown-cluster"],
         hazard="shut down the cluster",
         words=("SHUTDOWN",),
-        version=cluster.version,
+        version=context.backend.cluster.version,
         stops_cluster=True,
     )
-    depth, obstacles = _limit_depth(cluster, survey, options)
-    writes = edits.stop_vms(cluster, owner)
-    if depth >= Depth.STORAGE:
-        writes += edits.stop_services(cluster, owner)
-    if refusal := why_not_now(cluster, has_writes=bool(writes)):
-        return replace(draft, refusal=refusal)
-    actions = await predict_side_effects(backend, writes) if writes else ()
-    if refusal := why_harmful(cluster, actions):
-        return replace(draft, refusal=refusal)
-    groups, own = await nodes.order_nodes(backend, [each.node for each in survey.nodes])
-    order, later = [*chain(*groups)], list[Command]()
-    if depth >= Depth.PACEMAKER:
-        later += mark_nodes(survey.nodes, cluster)
-        later += nodes.plan_disabling(cluster, survey.nodes)
-        later += chain(*nodes.plan_stop(cluster, survey.nodes))
-    if depth is Depth.NODES:
-        later += (commands.power_off_node(name, options.command) for name in order)
-    running = (vm.id for vm in edits.list_due_vms(cluster) if vm.node)
-    stopped = tuple(dict.fromkeys((*running, *stopped_guests(cluster, actions))))
-    end = f"The shutdown will end after the {depth.name.lower()}"
+
+
+def add_obstacles(plan: ShutdownPlan, obstacles: Iterable[Obstacle]) -> ShutdownPlan:
+    added = foresight.apply_deadline(obstacles, plan.options)
+    return replace(plan, obstacles=(*plan.obstacles, *added))
+
+
+async def _propose(context: Context, options: ShutdownOptions) -> ShutdownProposal:
+    backend = context.backend
+    survey = await survey_nodes(backend)
+    cluster = backend.cluster
+    draft = draft_shutdown(context, ShutdownPlan(options, bool(survey.servers)))
+    plan = add_obstacles(draft.plan, foresight.list_obstacles(cluster, survey, options))
+    plan, actions = await _plan_stops(backend, cluster, plan)
+    if plan.early_end is EarlyEnd.REFUSED:
+        return replace(draft, plan=plan, refusal=plan.obstacles[-1].text)
+    stopped = _list_stopped(cluster, survey, plan, actions)
+    plan = await _add_duration(backend, plan, stopped)
+    order, own = await _order_power_offs(backend, survey, plan)
+    later = _plan_later_steps(cluster, survey, plan, order)
+    plan = replace(plan, commands=(*plan_resume(cluster).values(), *plan.commands, *later))
+    steps = course.describe_steps(cluster, survey, plan, order, has_guests=bool(stopped))
+    warnings = [*course.list_warnings(cluster, plan, stopped)]
+    if own is not None:
+        warnings.append(f"vmferry runs on {own}, and will end when it powers that node off last")
     draft = replace(
         draft,
-        plan=replace(draft.plan, commands=(*writes, *later)),
-        commands=(*writes, *later),
+        plan=plan,
+        commands=plan.commands,
         actions=tuple(each for each in actions if each.kind is not ActionKind.MIGRATE),
         stopped=stopped,
         requested=stopped,
-        effects=(
-            *(Remark(f"{each}. {end}", Level.HARM) for each in obstacles),
-            *map(Remark, _describe_steps(cluster, survey, depth, order)),
-        ),
-        warnings=tuple(_list_warnings(cluster, survey, own if depth is Depth.NODES else None)),
+        rows=tuple(_list_rows(cluster, survey, plan, stopped)),
+        effects=(*course.describe_unhandled(plan), *map(Remark, steps)),
+        forecast=tuple(course.describe_time(plan)),
+        warnings=tuple(warnings),
+        steps=() if options.within_s is None else _STEPS_AS_NEEDED,
     )
-    return await complete(draft)
+    return await _complete(draft)
 
 
-async def _run(proposal: Proposal[ShutdownPlan], run: Run) -> None:
+async def _complete(draft: ShutdownProposal) -> ShutdownProposal:
+    proposal = await complete(draft)
+    if proposal.refusal is None:
+        return proposal if draft.plan.options.within_s is None else _waive_consent(proposal)
+    plan = add_obstacles(draft.plan, [Obstacle(Kind.HARMFUL_STOP, proposal.refusal)])
+    if plan.options.within_s is None:
+        return replace(proposal, plan=plan, effects=(), forecast=())
+    return replace(draft, plan=plan, warnings=(proposal.refusal, *draft.warnings))
+
+
+def _waive_consent(proposal: ShutdownProposal) -> ShutdownProposal:
+    """Turn the losses into warnings, since an empty battery would cause them too."""
+    plan = add_obstacles(proposal.plan, list_losses(proposal))
+    losses = (f"{e}; {e.handling}" for e in plan.obstacles if e.kind is Kind.STATE_LOSS)
+    warnings = (*losses, *proposal.warnings)
+    return replace(proposal, plan=plan, warnings=warnings, losses=(), needs_unchecked=False)
+
+
+def list_losses(proposal: ShutdownProposal) -> list[Obstacle]:
+    return [Obstacle(Kind.STATE_LOSS, each.summary, (each.guest,)) for each in proposal.losses]
+
+
+async def _plan_stops(
+    backend: Backend, cluster: Cluster, plan: ShutdownPlan
+) -> tuple[ShutdownPlan, Sequence[Action]]:
+    """Add the writes, and the obstacles that they meet. Also return what Pacemaker will do."""
+    depth, owner = plan.attempts, new_owner("", "TIME")
+    until, by_itself = plan.options.depth.name.lower(), plan.options.within_s is not None
+    writes = edits.stop_vms(cluster, owner, until=until, starts_by_itself=by_itself)
+    if depth >= Depth.STORAGE:
+        writes += edits.stop_services(cluster, owner, until=until, starts_by_itself=by_itself)
+    if obstacle := checks.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
+        plan = add_obstacles(plan, [obstacle])
+        if plan.early_end is EarlyEnd.REFUSED or obstacle.kind is Kind.NO_PACEMAKER:
+            return plan, ()
+    actions = await predict_side_effects(backend, writes) if writes else ()
+    blocked = foresight.list_blocked(cluster, actions, plan.obstacles)
+    plan = add_obstacles(plan, (each for each in blocked if each.concerns(plan.options.depth)))
+    if plan.attempts < Depth.STORAGE <= depth:
+        return await _plan_stops(backend, cluster, plan)  # A blocked VM keeps the storage.
+    if why := checks.why_harmful(cluster, actions):
+        plan = add_obstacles(plan, [Obstacle(Kind.HARMFUL_STOP, why)])
+    return replace(plan, commands=writes), actions
+
+
+def _list_stopped(
+    cluster: Cluster, survey: Survey, plan: ShutdownPlan, actions: Sequence[Action]
+) -> tuple[str, ...]:
+    names = [vm.id for vm in edits.list_due_vms(cluster) if vm.node]
+    names += stopped_guests(cluster, actions)
+    if plan.options.within_s is not None:
+        names += (vm.id for vm in cluster.vms if vm.node or vm.id in survey.guests)
+    return tuple(dict.fromkeys(names))
+
+
+def _list_rows(
+    cluster: Cluster, survey: Survey, plan: ShutdownPlan, stopped: Sequence[str]
+) -> Iterable[Row]:
+    blocked = plan.list_names(Kind.UNSTOPPABLE_VM) if plan.early_end else []
+    for vm in filter(None, map(cluster.vm, stopped)):
+        why = "only once its stop is no longer blocked" if vm.id in blocked else ""
+        yield Row(vm.id, Fate.STOPS, vm.node or survey.guests.get(vm.id), why=why)
+
+
+async def _add_duration(
+    backend: Backend, plan: ShutdownPlan, stopped: Sequence[str]
+) -> ShutdownPlan:
+    cluster, within_s = backend.cluster, plan.options.within_s
+    guests = {vm.id: vm.nodes for vm in cluster.vms if vm.id in stopped}
+    guests |= {vm.id: vm.nodes for vm in cluster.vms if vm.nodes and vm.is_disabled}
+    if within_s is not None:
+        guests |= dict.fromkeys(plan.list_names(Kind.GUEST_WITHOUT_RESOURCE), ())
+    services = {each.id: dict(each.roles) for each in edits.list_services(cluster) if each.roles}
+    cib = await backend.configuration()
+    duration = await run_in_thread(estimate_duration, cib, cluster, guests, services)
+    return add_obstacles(replace(plan, duration=duration), foresight.judge_time(duration, within_s))
+
+
+def _list_left_on(plan: ShutdownPlan, *kinds: Kind) -> set[str]:
+    return {node for each in plan.unhandled if each.kind in kinds for node in each.nodes}
+
+
+async def _order_power_offs(
+    backend: Backend, survey: Survey, plan: ShutdownPlan
+) -> tuple[list[str], str | None]:
+    """Return the nodes that will be powered off, and the one of them that vmferry runs on."""
+    if plan.attempts is not Depth.NODES:
+        return [], None
+    left_on = _list_left_on(plan, Kind.NO_LOGIN, Kind.SILENT_NODE, Kind.UPDATE)
+    names = [each.node for each in survey.nodes if each.node not in left_on]
+    groups, own = await nodes.order_nodes(backend, names)
+    return [*chain(*groups)], own
+
+
+def _plan_later_steps(
+    cluster: Cluster, survey: Survey, plan: ShutdownPlan, order: Sequence[str]
+) -> list[Command]:
+    if plan.attempts < Depth.PACEMAKER:
+        return []
+    out_of_reach = _list_left_on(plan, Kind.NO_LOGIN, Kind.SILENT_NODE)
+    marks = [each for each in survey.nodes if each.node not in out_of_reach]
+    owner = new_owner("", "TIME")
+    until, by_itself = plan.options.depth.name.lower(), plan.options.within_s is not None
+    return [
+        *edits.mark_nodes(cluster, marks, owner, until=until, starts_by_itself=by_itself),
+        *nodes.plan_disabling(cluster, marks),
+        *chain(*nodes.plan_stop(cluster, marks)),
+        *(commands.power_off_node(name, plan.options.command) for name in order),
+    ]
+
+
+async def _run(proposal: ShutdownProposal, run: Run) -> None:
     plan = proposal.plan
     await shut_down_carefully(plan.options, plan.commands, run.allowing(proposal.stopped))
-
-
-def _limit_depth(
-    cluster: Cluster, survey: Survey, options: ShutdownOptions
-) -> tuple[Depth, Sequence[str]]:
-    """Return how far the shutdown is expected to get, and what will end it there."""
-    left = (vm.id for vm in cluster.vms if edits.why_unstoppable(cluster, vm))
-    obstacles = [*describe_active(cluster, left), *survey.other_guests]
-    if options.depth is Depth.GUESTS or (obstacles := [*obstacles, *survey.leases]):
-        return Depth.GUESTS, obstacles
-    unmanaged = (e.id for e in edits.list_services(cluster) if e.roles and not e.managed)
-    obstacles = [*describe_active(cluster, unmanaged), *list_servers(survey, options)]
-    return Depth.STORAGE if obstacles else options.depth, obstacles
-
-
-def _describe_steps(
-    cluster: Cluster, survey: Survey, depth: Depth, order: Sequence[str]
-) -> Iterator[str]:
-    if list_active_vms(cluster):
-        yield "the guests shut down in the order of their constraints, and none migrates"
-    if depth >= Depth.STORAGE and (services := list_active_services(cluster)):
-        yield f"once no guest runs, Pacemaker stops {some_of(services)}"
-    if depth >= Depth.PACEMAKER:
-        yield "Pacemaker stops on all nodes, and then corosync"
-        if any(each.was_enabled for each in survey.nodes):
-            yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
-    if depth is Depth.NODES:
-        yield f"vmferry powers off {all_of(order)}"
-    yield f"the cluster remembers what ran where, for `{START_CLUSTER}`"
-
-
-def _list_warnings(cluster: Cluster, survey: Survey, own: str | None) -> Iterator[str]:
-    if migrating := [each.vm for each in cluster.migrations]:
-        yield f"the shutdown first waits for the migration of {some_of(migrating)}"
-    for name in survey.absent:
-        yield f"{name} does not answer, and is left out"
-    if own is not None:
-        yield f"vmferry runs on {own}, and will end when it powers that node off last"

@@ -15,9 +15,9 @@ from backends.operations.power.deadline.outcome import Outcome
 from backends.operations.power.deadline.proposal import propose_in_time
 from backends.operations.power.options import POWER_OFF, Depth, ShutdownOptions
 from backends.operations.power.shutdown import propose_shutdown
-from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.rehearsal import rehearse, require_success, shutdown_document
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import cluster_subject
 from tui.cli.session import Session
@@ -57,7 +57,7 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
     is_flag=True,
     help="Go on although the nodes serve storage such as Ceph, which you have prepared.",
 )
-@takes_change_options(yes="Do not ask.", allow_reboot="Has no effect: --yes covers all guests.")
+@takes_change_options(yes="Do not ask.", allow_reboot=None)
 def shutdown_cluster(
     session: Session,
     given: ChangeOptions,
@@ -76,6 +76,9 @@ def shutdown_cluster(
     With --within, nothing ends it early. It aborts migrations, shuts down the guests that Pacemaker
     will not stop, and goes on past a silent node. Guests that still run when their time is up are
     forced off. TIME counts from the confirmation, or with --yes from the start of the command.
+
+    With --within, --dry-run exits with 4 if the guests would get less time than their stop timeouts
+    add up to, or if a node of the cluster is out of reach.
     """
     try:
         words = tuple(shlex.split(command))
@@ -112,7 +115,7 @@ async def _shut_down_in_time(options: ShutdownOptions, cli: Invocation) -> None:
             "silent_nodes": outcome.silent_nodes,
         }
 
-    document = {"until": options.depth.name.lower(), **actions_document(proposal)}
+    document = shutdown_document(proposal)
     subject = replace(cluster, state=state)
     # This gives no advice, because the signal may come from a run that powers this node off.
     await cli.offer(proposal, document, subject, left_behind=lambda _: f"interrupted: {outcome}")
@@ -121,7 +124,9 @@ async def _shut_down_in_time(options: ShutdownOptions, cli: Invocation) -> None:
 async def _shut_down(options: ShutdownOptions, cli: Invocation) -> None:
     if cli.backend.cluster.stale_pacemaker() is None:
         await cli.prepare()
-    proposal = await propose_shutdown(cli.context, options)
-    document = {"until": options.depth.name.lower(), **actions_document(proposal)}
+    proposal = await rehearse(await propose_shutdown(cli.context, options), cli.given)
+    document = shutdown_document(proposal)
     subject = cluster_subject(cli.backend)
     await cli.offer(proposal, document, subject, left_behind=lambda _: _INTERRUPTED)
+    if cli.given.dry_run:
+        require_success(proposal.plan)

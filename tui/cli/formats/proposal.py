@@ -76,6 +76,8 @@ def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
             yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
         else:
             yield f"{heading}  {group.list_names(_WIDTH - len(heading))}", tone
+    if not overview.shows_memory:
+        return
     label = "Memory"
     for number, cells in enumerate(tabulate_memory(overview.memory)):
         yield f"{'' if number else label:<{len(label)}}  {''.join(text for text, _ in cells)}", None
@@ -121,7 +123,7 @@ def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
 def _summarize(proposal: AnyProposal, effects: Iterable[Remark]) -> Iterator[_Line]:
     yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
     yield from ((remark.text, _TONES[remark.level]) for remark in effects)
-    if proposal.stopped:
+    if proposal.stopped and not (proposal.stops_cluster and proposal.overview):
         yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
     if proposal.fixable:
         yield f"`vmferry fix VM` would let {some_of(proposal.fixable)} migrate live", None

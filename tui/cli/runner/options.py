@@ -54,15 +54,15 @@ VERBOSE = click.option("--verbose", is_flag=True, help="Also show the steps and 
 
 def takes_change_options(
     yes: str = "Do not ask. Refused if a guest would be rebooted.",
-    allow_reboot: str = "With --yes: accept that guests are rebooted.",
+    allow_reboot: str | None = "With --yes: accept that guests are rebooted.",
     hosts: Callable[[Callable[..., int]], Callable[..., Any]] = takes_hosts,
 ) -> Callable[[Callable[..., int]], Callable[..., int]]:
     """Add these options and the HOST arguments to a command, which gets `ChangeOptions` after its
-    session. `yes` and `allow_reboot` are their help texts. `hosts`: `takes_session` for a command
-    without HOST arguments."""
+    session. `yes` and `allow_reboot` are their help texts; `None` hides the option. `hosts`:
+    `takes_session` for a command without HOST arguments."""
     options = (
         click.option("--yes", is_flag=True, help=yes),
-        click.option("--allow-reboot", is_flag=True, help=allow_reboot),
+        click.option("--allow-reboot", is_flag=True, help=allow_reboot, hidden=not allow_reboot),
         ALLOW_OVERFILL,
         ALLOW_STATE_LOSS,
         ALLOW_UNCHECKED,

@@ -6,12 +6,12 @@ from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.run import Run
+from backends.operations.power.course import ShutdownPlan
 from backends.operations.power.deadline.clock import Clock, attempt
 from backends.operations.power.deadline.outcome import Outcome
 from backends.operations.power.deadline.run import TimedShutdown
-from backends.operations.power.journal import DOING
 from backends.operations.power.options import ShutdownOptions
-from backends.operations.power.shutdown import ShutdownPlan, propose_shutdown
+from backends.operations.power.shutdown import draft_shutdown, propose_shutdown
 
 _UNATTENDED_PLAN_S = 3.0
 """The run does not need the plan, and its time is taken from the guests."""
@@ -31,17 +31,10 @@ async def propose_in_time(
     running = tuple(vm.id for vm in context.backend.cluster.vms if vm.nodes)
     force_s = Clock(within_s, None).times.force_s
     forcing = f"all guests shut down, and are forced off after {span_text(force_s)}"
-    proposal = Proposal(
-        context=context,
-        plan=ShutdownPlan(options, serves_storage=False),
+    proposal = replace(
+        draft_shutdown(context, ShutdownPlan(options, serves_storage=False)),
         run=carry_out,
-        name="",
-        title="Shut down the cluster",
-        label="Shut down",
-        doing=DOING["shutdown-cluster"],
-        hazard="shut down the cluster",
-        words=("SHUTDOWN",),
-        stops_cluster=True,
+        version=None,
         stopped=running,
         requested=running,
         effects=(Remark(forcing, Level.CAUTION),),
@@ -51,7 +44,6 @@ async def propose_in_time(
         nonlocal proposal
         planned = await propose_shutdown(context, options)
         # Only what is shown is taken over, and nothing that is checked or needs consent.
-        losses = (each.summary for each in planned.losses)
         proposal = replace(
             proposal,
             plan=planned.plan,
@@ -60,7 +52,8 @@ async def propose_in_time(
             overview=planned.overview,
             effects=planned.effects or proposal.effects,
             forecast=planned.forecast,
-            warnings=(*planned.warnings, *losses),
+            warnings=planned.warnings,
+            steps=planned.steps,
             not_checked=planned.not_checked,
         )
 

@@ -7,11 +7,19 @@ import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
 from backends.doctor.checks.storage import sanlock
-from backends.model.cluster import Fencing
-from backends.model.errors import CommandFailed, Refused, TimedOut, VmferryError, WorkflowFailed
+from backends.model.cluster import Fencing, VMState
+from backends.model.errors import (
+    ClusterStopped,
+    CommandFailed,
+    Refused,
+    TimedOut,
+    VmferryError,
+    WorkflowFailed,
+)
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult
-from backends.model.plan import Action, ActionKind
+from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
+from backends.model.update import start_update
 from backends.operations.core.guests import DOMAINS, PROCESSES
 from backends.operations.core.proposal import Consent
 from backends.operations.power.obstacles import DLM, survey_nodes
@@ -168,7 +176,8 @@ async def test_pacemaker_stays_while_storage_is_active(backend, context):
         lambda now: with_resources(now, service("nfs", "bravo", managed=False, orphan=True))
     )
     proposal = await propose(context)
-    assert "will end after the storage" in proposal.effects[0].text
+    assert "will end part-way through the storage" in proposal.effects[0].text
+    assert not any("nfs" in each.text for each in proposal.effects[1:])
     with pytest.raises(WorkflowFailed, match="nfs cannot be stopped"):
         await confirm_and_run(proposal)
     assert has_pacemaker_everywhere(backend)
@@ -277,3 +286,67 @@ async def test_last_line_names_only_a_fencing_during_the_shutdown(backend, conte
     backend.before_sending(STOP_VMS, lambda: events.extend(new))
     result = (await shut_down(context, Depth.GUESTS))[-1].text
     assert result.startswith("all guests have stopped; bravo was fenced meanwhile.")
+
+
+async def test_last_line_names_a_guest_that_was_destroyed_before_its_time_was_up(backend, context):
+    backend.answers["bravo", "destroyed domains"] = ProbeResult(0, "web2\n")
+    assert "the power of web2 was cut" in (await shut_down(context, Depth.GUESTS))[-1].text
+
+
+def run_update(backend, node):
+    wrapper = " ".join(start_update(node, "apt upgrade", "log").argv[-3:])
+    processes = f"1 init\n7 {wrapper} vmferry-update log apt upgrade\n"
+    backend.answers[node, PROCESSES.name] = ProbeResult(0, processes)
+
+
+async def test_node_stays_on_during_its_update(backend, context):
+    run_update(backend, "bravo")
+    proposal = await propose(context)
+    assert "an update is still running on bravo" in proposal.effects[0].text
+    assert "vmferry powers off alpha and charlie" in [each.text for each in proposal.effects]
+    assert proposal.plan.reaches is Depth.PACEMAKER
+    with pytest.raises(WorkflowFailed, match="running on bravo, which stays on"):
+        await confirm_and_run(proposal)
+    assert [each.node for each in (await survey_nodes(backend)).nodes] == ["bravo"]
+    backend.answers.clear()
+    assert "bravo is powering off" in (await shut_down(context))[-1].text
+
+
+async def test_paused_guest_that_also_runs_elsewhere_is_not_resumed(backend, context):
+    backend.show(partial(with_vm, state=VMState.PAUSED, found_on=("alpha", "bravo")))
+    assert not any("resume" in each.argv for each in (await propose(context)).commands)
+
+
+async def test_vm_whose_stop_is_blocked_keeps_the_storage_in_the_plan(backend, context):
+    backend.predict_also("target-role", Action(ActionKind.STOP, "web2", "bravo", reason=BLOCKED))
+    proposal = await propose(context)
+    assert "web2 cannot be stopped" in proposal.effects[0].text
+    assert not any(STOP_STORAGE in each.purpose for each in proposal.commands)
+
+
+async def test_overtaken_run_does_not_advise_starting_pacemaker(backend, context):
+    def overtake(*_):
+        raise ClusterStopped("Pacemaker is not running", fix="systemctl start pacemaker")
+
+    backend.before_sending(STOP_STORAGE, overtake)
+    with pytest.raises(WorkflowFailed) as during_run:
+        await shut_down(context)
+    backend.configuration = overtake
+    with pytest.raises(ClusterStopped) as during_plan:
+        await propose(context)
+    for text in (str(during_run.value), str(during_plan.value)):
+        assert "another shutdown" in text and "start" not in text
+
+
+@pytest.mark.parametrize(
+    ("section", "xml", "guests_s"),
+    [
+        ("constraints", '<rsc_order id="o" first="web1" then="web2" kind="Optional"/>', 360),
+        ("constraints", '<rsc_order id="o" first="web1" then="web2" kind="Serialize"/>', 360),
+        ("crm_config/*", '<nvpair id="o" name="batch-limit" value="1"/>', 540),
+        ("crm_config/*", '<nvpair id="o" name="node-action-limit" value="1"/>', 180),
+    ],
+)
+async def test_stops_that_wait_for_each_other_add_up(backend, context, section, xml, guests_s):
+    backend.configure(section, xml)
+    assert (await propose(context)).plan.duration.guests_s == guests_s
