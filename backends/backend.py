@@ -92,6 +92,8 @@ class Backend(ABC):
         self.accepts_shutdown = False
         """Whether `open` accepts a cluster that was shut down, and where Pacemaker runs nowhere.
         The state is then stale, and comes from the CIB that a node has saved."""
+        self.accepts_stopped = False
+        """Whether it does so even if that CIB has no marks of a shutdown."""
         self._states: Latest[Cluster] = Latest()
 
     async def __aenter__(self) -> Self:
@@ -115,6 +117,13 @@ class Backend(ABC):
 
     async def entry_boot_id(self) -> str | None:
         """Return the boot id of the host through which other nodes may be reached, if any."""
+        return None
+
+    async def refresh_saved(self) -> None:  # noqa: B027
+        """While Pacemaker runs nowhere, publish the newest CIB that a node has saved."""
+
+    async def find_missed_shutdown(self) -> str | None:
+        """Return a node that has saved a shutdown, if VMs run under an older CIB elsewhere."""
         return None
 
     async def why_no_login(self, node: str) -> str | None:

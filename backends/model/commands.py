@@ -386,6 +386,17 @@ def unmark_for_shutdown(node: str) -> Command:
     return set_node_attribute(node, SHUTDOWN, None, f"remove the shutdown mark from {node}")
 
 
+def set_admin_epoch(number: int) -> Command:
+    """Set the part of the CIB's version that Pacemaker compares first, and never changes itself."""
+    argv = ("cibadmin", "--modify", "--xml-text", f'<cib admin_epoch="{number}"/>')
+    return Command(argv, "let this CIB outrank that of a node which misses the shutdown")
+
+
+def start_domain(domain: str, node: str) -> Command:
+    """Start a domain that has no resource."""
+    return Command((*VIRSH, "start", "--domain", domain), f"start {domain} on {node}", node)
+
+
 def prefer_for_start(resource: str, node: str) -> Command:
     """Prefer the node on which a resource ran before a shutdown. A move or a ban outweighs it."""
     name, there = escaped(resource), escaped(node)

@@ -19,7 +19,7 @@ STOPPED_BY_SHUTDOWN = "stopped"
 write `Stopped`. So it shows if somebody has stopped a marked resource on purpose."""
 START_CLUSTER = "vmferry start-cluster"
 
-_COMMON_WORDS = ("format", "by", "since", "until", "start", "absent", "resumed")
+_COMMON_WORDS = ("format", "by", "since", "until", "start", "absent", "resumed", "boot")
 _RESOURCE_WORDS = (*_COMMON_WORDS, "nodes", "promoted", "role")
 _NODE_WORDS = (*_COMMON_WORDS, "guests")
 
@@ -36,6 +36,8 @@ class Stamp(Struct, frozen=True):
     """The nodes that were outside the cluster already."""
     is_resumed: bool = False
     """Whether a start has begun since."""
+    boot_id: str = ""
+    """That of one node during this start. While a node has it, the power has not failed again."""
 
     @property
     def fields(self) -> dict[str, str]:
@@ -46,6 +48,7 @@ class Stamp(Struct, frozen=True):
             "start": "automatic" if self.starts_by_itself else "",
             "absent": ",".join(self.absent),
             "resumed": "true" if self.is_resumed else "",
+            "boot": self.boot_id,
         }
 
 
@@ -179,6 +182,7 @@ def _parse_stamp(fields: Mapping[str, str]) -> Stamp:
         starts_by_itself=fields.get("start") == "automatic",
         absent=_parse_list(fields, "absent"),
         is_resumed=fields.get("resumed") == "true",
+        boot_id=fields.get("boot", ""),
     )
 
 

@@ -20,7 +20,8 @@ from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.replace import replace
 from backends.operations.core.marks import new_owner
 from backends.operations.core.proposal import Context
-from backends.operations.power.start import StartOptions, propose_start
+from backends.operations.power.start import propose_start
+from backends.operations.power.start_plan import StartOptions
 from backends.operations.reboot.proposal import propose_rest
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.pacemaker.cib.editor import Editor

@@ -9,7 +9,8 @@ from backends.model.replace import replace
 from backends.operations.power.options import Depth, ShutdownOptions
 from backends.operations.power.readiness import list_expected_nodes, list_outside
 from backends.operations.power.shutdown import propose_shutdown
-from backends.operations.power.start import StartOptions, propose_start
+from backends.operations.power.start import propose_start
+from backends.operations.power.start_plan import StartOptions
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import Choices, Confirmation
 from tui.dialogs.proposal import proposal_dialog

@@ -147,17 +147,29 @@ class LiveBackend(Backend):
         self._tasks += map(asyncio.create_task, listeners)
 
     async def _read_first_state(self) -> None:
+        watcher = self._pacemaker_watcher
         try:
-            await self._host_pool.start_with(self._pacemaker_watcher.open)
+            await self._host_pool.start_with(watcher.open)
         except ClusterStopped as error:
             saved = await fetch_saved_state(await self._host_pool.first_reachable(), self.agents)
-            if saved is None or not saved.cluster.shutdown:
+            if saved is None:
                 raise
-            if not self.accepts_shutdown:
-                what = f"{error.what}, since {saved.cluster.shutdown}"
+            if await watcher.open_elsewhere(saved):
+                return
+            shutdown = watcher.reading.cluster.shutdown
+            if not shutdown and not self.accepts_stopped:
+                raise
+            if shutdown and not self.accepts_shutdown:
+                what = f"{error.what}, since {shutdown}"
                 fix = f"`{START_CLUSTER}` starts it again"
                 raise ClusterStopped(what, where=error.where, fix=fix) from error
-            await self._pacemaker_watcher.open_saved(saved, error)
+            watcher.show_saved()
+
+    async def refresh_saved(self) -> None:
+        await self._pacemaker_watcher.refresh_saved()
+
+    async def find_missed_shutdown(self) -> str | None:
+        return await self._pacemaker_watcher.find_missed_shutdown()
 
     def _load(self) -> None:
         """Import what is needed once a node has answered, while waiting for that answer."""
@@ -295,7 +307,7 @@ class LiveBackend(Backend):
         return await self._questions.collect(node, probes, libvirt_hangs=hangs)
 
     async def with_domains(self) -> Cluster:
-        if self.cluster.shutdown and self._silence is not None:
+        if (self.cluster.shutdown or self.accepts_stopped) and self._silence is not None:
             return self.cluster  # both are asked of a node that runs Pacemaker
         if self._naming is not None:
             await asyncio.wait([self._naming])

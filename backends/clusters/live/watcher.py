@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from backends.aio.limits import stretch
 from backends.aio.race import cancel, first_success, until_one_ends
-from backends.clusters.live import polling
+from backends.clusters.live import newest, polling
 from backends.clusters.live.fetch import fetch_state
 from backends.clusters.live.members import ask_node_names
 from backends.clusters.live.versions import VersionQuestions
@@ -119,23 +119,66 @@ class PacemakerWatcher:
         return self._reading
 
     async def open(self, host: Host) -> None:
-        """Start with this host, and find out which node it is. Raises what `fetch_state` raises."""
+        """Start with this host, and find out which node it is. Raises what `fetch_state` raises,
+        and `ClusterStopped` if the node has missed a shutdown."""
         introduction = asyncio.create_task(ask_node_names(host, self._host_pool, self._on_member))
         try:
             reading = await self._read(host)
             node = await introduction
         finally:
             await cancel(introduction)
+        live = reading.cluster
+        if newest.lacks_majority(live) and not newest.runs_vms(live):
+            newest.require_current(reading, await self._fetch_newest(reading))
         await self._accept(host, replace(reading, host=node) if node else reading)
 
-    async def open_saved(self, saved: PacemakerState, error: ClusterStopped) -> None:
-        """Start with any node of a saved CIB that runs Pacemaker, or else with that CIB."""
+    async def open_elsewhere(self, saved: PacemakerState) -> bool:
+        """Start with any node of a saved CIB that runs Pacemaker. If there is none, return `False`;
+        `reading` is then the newest CIB that a node has saved."""
         self._reading = saved
-        try:
-            await self._accept(*await self._fail_over())
-        except VmferryError:
-            self._on_state(saved)
-            self._on_error(error, False)
+        await self._search_nodes()
+        return self._host is not None
+
+    def show_saved(self) -> None:
+        """Publish the saved CIB, as a stale state."""
+        self._on_state(self.reading)
+        self._on_error(
+            ClusterStopped("Pacemaker is not running there", where=self.reading.host), False
+        )
+
+    async def refresh_saved(self) -> None:
+        before = self.reading
+        if self._host is None:
+            await self._search_nodes()
+        if self._host is None and self.reading is not before:
+            self.show_saved()
+
+    async def _search_nodes(self) -> None:
+        """Take the newest saved CIB, and then any Pacemaker that is not behind it."""
+        found = await self._fetch_newest(self.reading)
+        if self._host is not None:
+            return  # Pacemaker has started meanwhile.
+        self._reading = found
+        hosts = [host for host in self._list_hosts() if host.connected]
+        with suppress(VmferryError):
+            if hosts:
+                attempts = map(self._try_host, hosts)
+                await self._accept(*await first_success(*attempts, raises=VmferryError))
+
+    async def _fetch_newest(self, known: PacemakerState) -> PacemakerState:
+        hosts = map(self._host_pool.host, newest.list_absent_members(known.cluster))
+        return await newest.fetch_newest(known, hosts, self._agents)
+
+    async def find_missed_shutdown(self) -> str | None:
+        live = self.reading
+        if self._host is None or not newest.lacks_majority(live.cluster):
+            return None
+        saved = await self._fetch_newest(live)
+        is_missed = newest.has_missed_shutdown(self.reading.cluster, saved.cluster)
+        return saved.host if is_missed and newest.runs_vms(self.reading.cluster) else None
+
+    def _list_hosts(self) -> list[Host]:
+        return [self._host_pool.host(node.name) for node in self.reading.status.nodes]
 
     def look(self) -> None:
         """Read soon, because vmferry has changed something."""
@@ -369,8 +412,7 @@ class PacemakerWatcher:
 
     async def _fail_over(self) -> tuple[Host, PacemakerState]:
         """Return the first node that answers. Raises the error of the last one that did not."""
-        hosts = [self._host_pool.host(node.name) for node in self.reading.status.nodes]
-        return await first_success(*map(self._try_host, hosts), raises=VmferryError)
+        return await first_success(*map(self._try_host, self._list_hosts()), raises=VmferryError)
 
     async def _try_host(self, host: Host) -> tuple[Host, PacemakerState]:
         """Read from this node, and wait as long as more of its answer arrives."""
@@ -385,6 +427,7 @@ class PacemakerWatcher:
                     break
             if not reading.done():
                 raise TimedOut(f"no answer within {limit_s:g} s", where=host.name)
+            newest.require_current(reading.result(), self.reading)
             return host, reading.result()
         finally:
             await cancel(reading)

@@ -93,7 +93,8 @@ class SimulatedBackend(Backend):
     async def open(self) -> None:
         """Publish the first state, and let time pass."""
         alive = [host.name for host in self.world.state.hosts.values() if host.alive]
-        is_stopped = self.accepts_shutdown and alive and self.world.cluster().shutdown
+        is_shut_down = self.accepts_shutdown and alive and self.world.cluster().shutdown
+        is_stopped = is_shut_down or (self.accepts_stopped and alive)
         node = alive[0] if is_stopped else self.queried_node()
         with self.commands.record(node, "crm_mon --one-shot --output-as=xml") as recorder:
             await self.pause(_COMMAND_S)

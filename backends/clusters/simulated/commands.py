@@ -398,6 +398,8 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
         element = cibadmin.parse(options["xml-text"])
     except ElementTree.ParseError as error:
         return _no(USAGE, f"cibadmin: {error}")
+    if element.tag == "cib" and "modify" in options:
+        return CommandResult(OK)  # All nodes share one CIB here, so its admin_epoch means nothing.
     if "delete" in options:
         for guest in cibadmin.delete(state, element):
             _configured(state, guest)

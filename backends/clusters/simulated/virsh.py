@@ -18,6 +18,8 @@ def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
     words = [word for word in words if not word.startswith(("-", "qemu:"))]
     if len(words) == 2 and words[0] in ("define", "autostart") and node is not None:
         return _keep(state, state.hosts[node], words[0], words[1], on=turns_on)
+    if len(words) == 2 and words[0] == "start" and node is not None:
+        return _start(state, state.hosts[node], words[1])
     if len(words) < 2 or words[0] not in (*_VERBS, "destroy"):
         return _no(f"unknown command: '{' '.join(words)}'")
     verb, name, *arguments = words
@@ -48,6 +50,23 @@ def _keep(state: State, host: Host, verb: str, name: str, *, on: bool) -> Comman
     else:
         host.autostart = host.autostart | named if on else host.autostart - named
     return CommandResult(0) if named else _no(f"failed to get domain '{name}'")
+
+
+def _start(state: State, host: Host, name: str) -> CommandResult:
+    """Start a domain that has no resource."""
+    guest = state.unmanaged.get(name)
+    if host.libvirt_down is not None:
+        return _no("failed to connect to the hypervisor")
+    if guest is None or name not in host.defined:
+        return _no(f"failed to get domain '{name}'")
+    if host.name in guest.runs_on:
+        return _no("Domain is already active")
+    nodes = {*guest.runs_on, host.name}
+    guest.host = guest.host or host.name
+    guest.run_on(nodes)
+    guest.boots += 1
+    state.touch(guest)
+    return CommandResult(0, f"Domain '{name}' started\n".encode())
 
 
 def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:

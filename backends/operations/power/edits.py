@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from backends.analysis.hosts import why_no_libvirt
 from backends.model import commands
-from backends.model.cluster import LOST, VM, Cluster, VMState
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
 from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -134,6 +134,10 @@ def mark_nodes(
             mark = replace(mark, units=units, guests=guests)
         if mark != earlier and each.node not in cluster.shutdown.unreadable:
             due.append(commands.mark_for_shutdown(mark))
+    is_missed = any(n.state in LOST and n.kind is NodeKind.MEMBER for n in cluster.nodes)
+    if due and is_missed and cluster.quorum and cluster.version:
+        # That node may boot first, and count up the epoch of its old CIB until it would win.
+        due.append(commands.set_admin_epoch(cluster.version.admin_epoch + 1))
     return due
 
 
@@ -227,8 +231,28 @@ def list_homes(cluster: Cluster) -> dict[str, str]:
     return {m.resource: m.nodes[0] for m in marks if m.nodes and cluster.vm(m.resource)}
 
 
-def start_services(cluster: Cluster) -> Write:
-    names = [name for name in list_disabled(cluster) if cluster.vm(name) is None]
+def note_start(boot_ids: Sequence[str], kept: Collection[str], cluster: Cluster) -> Write:
+    """Note in the marks that a start has begun. A later shutdown removes that note."""
+    edits: list[Command] = []
+    for mark in cluster.shutdown.resources:
+        is_noted = mark.stamp.is_resumed and mark.stamp.boot_id in boot_ids
+        if not is_noted and mark.resource not in kept:
+            stamp = replace(mark.stamp, is_resumed=True, boot_id=next(iter(boot_ids), ""))
+            edits += _restamp(cluster, mark, stamp)
+    return _join("note that the start has begun", edits)
+
+
+def leave_to_operator(names: Collection[str], cluster: Cluster) -> Write:
+    """Keep a later boot from starting these resources."""
+    edits: list[Command] = []
+    for mark in cluster.shutdown.resources:
+        if mark.resource in names:
+            edits += _restamp(cluster, mark, replace(mark.stamp, starts_by_itself=False))
+    return _join("leave the rest of the start to an operator", edits)
+
+
+def start_services(cluster: Cluster, kept: Collection[str] = ()) -> Write:
+    names = [name for name in list_disabled(cluster) if not cluster.vm(name) and name not in kept]
     return _join("start storage and all other resources", _enable(cluster, names))
 
 

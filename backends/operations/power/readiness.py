@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.resources import Resource
+from backends.model.shutdown import ResourceMark
 from backends.model.text import some_of
-from backends.operations.power.edits import is_cloned, list_homes
+from backends.operations.power.edits import is_cloned, list_homes, list_stopped_on_purpose
 from backends.operations.power.nodes import list_members
 from backends.operations.reboot.rejoin import has_libvirt, list_promoted
 from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
@@ -57,29 +59,49 @@ def list_outside(cluster: Cluster, names: Collection[str]) -> list[str]:
     return [each.name for each in asked if is_silent or each.state in LOST or each.shutting_down]
 
 
+def has_quorum(cluster: Cluster) -> bool:
+    """Return whether Pacemaker runs, and may start resources."""
+    if cluster.stale_pacemaker() or cluster.dc is None:
+        return False
+    return bool(cluster.quorum) or cluster.no_quorum_policy == "ignore"
+
+
 def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:
     if outside := list_outside(cluster, {*names} & {*list_members(cluster)}):
         return [f"Pacemaker on {some_of(outside)}"]
-    has_quorum = cluster.quorum or cluster.no_quorum_policy == "ignore"
-    if cluster.stale_pacemaker() or cluster.dc is None or not has_quorum:
+    if not has_quorum(cluster):
         return ["quorum"]
     return [f"the fencing of {node.name}" for node in cluster.nodes if node.unclean]
+
+
+def _list_awaited(
+    cluster: Cluster, needs: Needs, without: Collection[str]
+) -> Iterator[tuple[ResourceMark, Resource]]:
+    """Yield the resources that start before the VMs. One that needs a VM, or shares its group,
+    starts with that VM instead."""
+    groups = filter(None, (vm.group for vm in cluster.vms))
+    skipped = {*without, *groups, *list_stopped_on_purpose(cluster)}
+    for mark in cluster.shutdown.resources:
+        each = cluster.resource(mark.resource)
+        if each is None or not each.managed or skipped & {each.id, each.parent}:
+            continue
+        if not any(map(cluster.vm, needs.get(each.id, ()))):
+            yield mark, each
+
+
+def list_inactive_services(cluster: Cluster, needs: Needs, without: Collection[str]) -> list[str]:
+    """Return the resources that should have started before the VMs, and run on no node."""
+    awaited = _list_awaited(cluster, needs, without)
+    return [each.id for mark, each in awaited if mark.nodes and not each.roles]
 
 
 def find_missing_services(
     cluster: Cluster, needs: Needs, without: Collection[str]
 ) -> Iterator[str]:
-    """Yield what ran before the shutdown, and does not run yet. A resource that needs a VM, or
-    shares its group, starts with that VM instead."""
+    """Yield what ran before the shutdown, and does not run yet."""
     hosts = {node.name for node in cluster.nodes if node.can_host and node.name not in without}
-    skipped = {*without, *filter(None, (vm.group for vm in cluster.vms))}
     promotions = [name for name, _ in list_promoted(cluster)]
-    for mark in cluster.shutdown.resources:
-        each = cluster.resource(mark.resource)
-        if each is None or skipped & {each.id, each.parent}:
-            continue
-        if any(map(cluster.vm, needs.get(each.id, ()))):
-            continue
+    for mark, each in _list_awaited(cluster, needs, without):
         wanted, active = hosts.intersection(mark.nodes), dict(each.roles)
         if len(active) < len(wanted) and is_cloned(cluster, each):
             yield from (f"{each.id} on {node}" for node in sorted(wanted - {*active}))

@@ -6,14 +6,14 @@ from functools import partial
 
 import click
 
+from backends.backend import Backend
 from backends.model.durations import duration_s
-from backends.operations.power.start import (
-    AT_ONCE,
-    NOT_SHUT_DOWN,
-    WAIT_S,
-    StartOptions,
-    propose_start,
-)
+from backends.model.replace import replace
+from backends.operations.power.at_boot import NOT_SHUT_DOWN, why_needless
+from backends.operations.power.nodes import list_members, order_nodes
+from backends.operations.power.start import propose_start
+from backends.operations.power.start_nodes import require_no_missed_shutdown
+from backends.operations.power.start_plan import AT_ONCE, WAIT_S, StartOptions
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_harmless_options
@@ -55,9 +55,20 @@ _INTERRUPTED = "interrupted: repeat the command to continue"
     shell_complete=names_of("nodes"),
     help="Do not wait for this node or resource. Pacemaker fences a missing node. Repeatable.",
 )
+@click.option(
+    "--at-boot",
+    is_flag=True,
+    help="For vmferry-start.service: start only after `shutdown-cluster --within`, ask nothing, "
+    "and go on without what is still missing after --wait.",
+)
 @takes_harmless_options
 def start_cluster(
-    session: Session, given: ChangeOptions, at_once: int, wait: str, without: tuple[str, ...]
+    session: Session,
+    given: ChangeOptions,
+    at_once: int,
+    wait: str,
+    without: tuple[str, ...],
+    at_boot: bool,
 ) -> int:
     """Start the cluster after `vmferry shutdown-cluster`, whoever ran that.
 
@@ -67,19 +78,39 @@ def start_cluster(
     A VM that has to start on another node stays stopped if that has too little free memory, unless
     you add --allow-overfill.
     """
-    options = StartOptions(at_once, duration_s(wait), without, given.allow_overfill)
+    options = StartOptions(at_once, duration_s(wait), without, given.allow_overfill, at_boot)
+    given = replace(given, yes=given.yes or at_boot)
     body, wait_s = partial(_start, options), 0 if given.dry_run else options.wait_s
-    return invoke(session, given, "start-cluster", body, accepts_shutdown=True, wait_s=wait_s)
+    return invoke(
+        session,
+        given,
+        "start-cluster",
+        body,
+        accepts_shutdown=True,
+        accepts_stopped=at_boot,
+        wait_s=wait_s,
+    )
 
 
 async def _start(options: StartOptions, cli: Invocation) -> None:
-    if cli.backend.cluster.stale_pacemaker() is None:
+    await require_no_missed_shutdown(cli.backend)
+    # A move from before the power cut is not finished with nobody there.
+    if cli.backend.cluster.stale_pacemaker() is None and not options.is_at_boot:
         await cli.prepare()
     subject = cluster_subject(cli.backend)
-    if not cli.backend.cluster.shutdown:
-        cli.report_needless(subject, NOT_SHUT_DOWN)
+    if why := await _why_needless(cli.backend, options):
+        cli.report_needless(subject, why)
         return
     proposal = await propose_start(cli.context, options)
     starts = [{"vm": vm, "node": node} for vm, node in proposal.plan.homes.items()]
     document = {"nodes": proposal.plan.nodes, "starts": starts}
     await cli.offer(proposal, document, subject, left_behind=lambda _: _INTERRUPTED)
+
+
+async def _why_needless(backend: Backend, options: StartOptions) -> str | None:
+    if not backend.cluster.shutdown:
+        return NOT_SHUT_DOWN
+    if not options.is_at_boot:
+        return None
+    _, own = await order_nodes(backend, list_members(backend.cluster))
+    return why_needless(backend.cluster, own)

@@ -116,12 +116,14 @@ def invoke(
     body: Callable[[Invocation], Awaitable[None]],
     *,
     accepts_shutdown: bool = False,
+    accepts_stopped: bool = False,
     wait_s: float = 0,
     within_s: float | None = None,
 ) -> int:
     """Run the body of a command on its cluster. Raises `Refused` if it may not write.
 
-    `accepts_shutdown`: see `Backend`. `wait_s`: how long to wait for a host that is booting.
+    `accepts_shutdown`, `accepts_stopped`: see `Backend`.
+    `wait_s`: how long to wait for a host that is booting.
     `within_s`: the time that is left for a command with a deadline, which needs no Pacemaker.
     """
     target = session.prepare()
@@ -133,6 +135,7 @@ def invoke(
     context = Context(session.connect(target), Journal.default(), policy=target.policy)
 
     context.backend.accepts_shutdown = accepts_shutdown
+    context.backend.accepts_stopped = accepts_stopped
 
     async def connected() -> None:
         printer = ProgressPrinter(as_json=given.as_json, verbose=given.verbose)

@@ -12,7 +12,8 @@ from backends.operations.core.guests import DOMAINS
 from backends.operations.power.edits import list_homes
 from backends.operations.power.options import Depth, ShutdownOptions
 from backends.operations.power.shutdown import propose_shutdown
-from backends.operations.power.start import StartOptions, propose_start
+from backends.operations.power.start import propose_start
+from backends.operations.power.start_plan import StartOptions
 from support.operations.scene import typed
 from support.operations.states import NO_LIBVIRT, with_node
 from support.storage.replicas import on_drbd, split

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from backends.clusters.live import watcher
+from backends.clusters.live import newest, watcher
 from backends.model.cluster import NodeState
 from backends.model.errors import TimedOut, Unreachable
 from backends.model.replace import replace
@@ -34,6 +34,7 @@ def scene(monkeypatch):
 
     monkeypatch.setattr(watcher, "fetch_state", fetch_state)
     monkeypatch.setattr(watcher, "ask_node_names", lambda *_: asyncio.sleep(0))
+    monkeypatch.setattr(newest, "fetch_newest", lambda known, *_: asyncio.sleep(0, known))
     pool = SimpleNamespace(host=hosts.get)
     scene.watcher = watcher.PacemakerWatcher(pool, None, None, scene.shown.append, None)
     return scene
