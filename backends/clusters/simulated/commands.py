@@ -368,7 +368,11 @@ def _systemctl(state: State, words: list[str], node: str | None) -> CommandResul
             node_faults.stop_pacemaker(state, host.name)
         case ["enable" | "disable" as verb, "pacemaker"]:
             host.cluster_enabled = verb == "enable"
-        case ["poweroff"]:
+        case ["start" | "restart", "libvirtd"]:
+            node_faults.start_libvirt(state, host.name)
+        case ["poweroff", "--force"] if host.online:
+            node_faults.kill(state, host.name)  # It does not leave the cluster first.
+        case ["poweroff"] | ["poweroff", "--force"]:
             node_faults.power_off(state, host.name)
         case _:
             return _no(1, f"systemctl: {' '.join(words)} is not known here")

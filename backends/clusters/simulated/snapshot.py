@@ -289,7 +289,7 @@ def vm_of(state: State, guest: Guest) -> VM:
         migrate_from_timeout_s=guest.migrate_from_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_to_on_fail=guest.on_fail or "restart",
         migrate_from_on_fail=guest.migrate_from_on_fail or "restart",
-        stop_on_fail="fence",
+        stop_on_fail=guest.stop_on_fail or "fence",
         migrate_to_op_id=guest.operation_id("migrate_to"),
         shutdown_limit_s=shutdown_limit_s(
             {} if guest.stop_timeout_s is None else {"timeout": f"{guest.stop_timeout_s:g}s"},

@@ -217,6 +217,9 @@ class World:
     def cut_power(self) -> None:
         """Cut the power of all nodes at once."""
         node_faults.cut_power(self.state)
+        # Whoever connects next reads the saved CIB, which has no status.
+        self._painter = SnapshotBuilder()
+        self._painter.paint(self.state)
 
     def boot(self, node: str) -> None:
         """Switch a killed node on again."""
