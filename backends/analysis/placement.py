@@ -142,7 +142,10 @@ def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
         yield "it is in maintenance mode: Pacemaker leaves it alone"
     if not vm.managed and not vm.maintenance:
         yield "it is unmanaged: Pacemaker leaves it where it is"
-    if vm.is_disabled:
+    marks = (mark for mark in cluster.shutdown.resources if mark.resource == vm.id)
+    if any(mark.has_set(vm.own_target_role) for mark in marks):
+        yield "the shutdown of the cluster has set its target role to Stopped"
+    elif vm.is_disabled:
         yield "its target role is Stopped: somebody has stopped it"
     for failure in cluster.failures:
         if failure.resource == vm.id:

@@ -153,8 +153,15 @@ class MainScreen(Screen[None]):
             self, lambda _: self.call_after_refresh(self._draw_keys)
         )
         tasks, message = self.query_one(TaskPanel), self.query_one(MessageLine)
-        self.board.count_covered_lines = lambda: tasks.size.height + max(0, message.size.height - 1)
+        self.board.count_covered_lines = partial(self._count_covered_lines, tasks, message)
         self.board.focus()
+
+    def _count_covered_lines(self, tasks: TaskPanel, message: MessageLine) -> int:
+        """Return the lines that hide cards for a while. The checklist of a shutdown stays."""
+        answer = max(0, message.size.height - 1)
+        if self.controller.health_monitor.assessment.health.power is not None:
+            return answer
+        return answer + tasks.size.height
 
     def on_screen_resume(self) -> None:
         self.call_after_refresh(self._draw)

@@ -224,6 +224,9 @@ class ActionRunner:
         if (instead := self._after_interruption.pop(action, None)) and task.cancelled():
             self.steps.pop(action, None)
             self.under_way.remove(action)
+            # This closes its journal entry, which a later run would report as a mishap.
+            for entry in find_interrupted(self.backend, self.journal).entries:
+                entry.release()
             instead()
             self.ui.redraw()
         elif task.result() and then is not None:

@@ -11,6 +11,7 @@ from backends.analysis.hosts import needs_libvirt
 from backends.analysis.states import SILENT
 from backends.model.cluster import VM, Cluster, HypervisorState, Node, NodeKind, NodeState, VMState
 from backends.model.power import SHUTDOWN_RUN, START_RUN, Activity, Power, PowerState
+from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 
 
@@ -24,12 +25,7 @@ def observe_power(cluster: Cluster, before: Power | None = None) -> Power | None
         return None
 
     hosts = list_hosts(cluster)
-    activity = Activity(
-        guests=tuple(_list_guests(cluster)),
-        resources=tuple(each.id for each in list_services(cluster) if each.roles or each.pending),
-        unknown_nodes=tuple(n.name for n in hosts if _may_hide_guests(cluster, n, before)),
-        are_resources_known=_has_status(cluster) or _has_stopped_services(cluster),
-    )
+    activity = _observe_activity(cluster, before)
     if under_way is not None:
         state, is_start = under_way, under_way is PowerState.STARTING
     elif _has_start_begun(cluster):
@@ -77,6 +73,19 @@ def is_pacemaker_silent(cluster: Cluster) -> bool:
     return silence is not None and not silence.late
 
 
+def _observe_activity(cluster: Cluster, before: Power | None) -> Activity:
+    hosts = list_hosts(cluster)
+    activity = Activity(
+        guests=tuple(_list_guests(cluster)),
+        resources=tuple(each.id for each in list_services(cluster) if each.roles or each.pending),
+        unknown_nodes=tuple(n.name for n in hosts if _may_hide_guests(cluster, n, before)),
+        are_resources_known=_has_status(cluster) or _has_stopped_services(cluster),
+    )
+    if activity.resources and is_pacemaker_silent(cluster):
+        return replace(activity, resources=(), are_resources_known=False)  # That answer is old.
+    return activity
+
+
 def _find_operation(cluster: Cluster) -> PowerState | None:
     runs = cluster.power_runs or ()
     if SHUTDOWN_RUN in runs:
@@ -121,7 +130,7 @@ def _has_ended_early(cluster: Cluster) -> bool:
     Ceph on the nodes, need not be a resource."""
     marks = cluster.shutdown
     is_of_nodes = marks.stamp.until in ("pacemaker", "nodes")
-    return is_of_nodes and not marks.nodes and not is_pacemaker_silent(cluster)
+    return is_of_nodes and not _list_emptied_nodes(cluster) and not is_pacemaker_silent(cluster)
 
 
 def _list_guests(cluster: Cluster) -> Iterator[tuple[str, str]]:
@@ -143,15 +152,16 @@ def _has_status(cluster: Cluster) -> bool:
     return cluster.quorum is not None
 
 
-def _has_reached_nodes(cluster: Cluster) -> bool:
-    """Return whether the shutdown has seen everything stopped, and no start has followed."""
-    if cluster.shutdown.starts_by_itself:
-        return False  # A shutdown against the clock marks the nodes while guests still run.
-    return bool(cluster.shutdown.nodes) and all(map(_is_disabled, _list_marked(cluster)))
+def _list_emptied_nodes(cluster: Cluster) -> list[str]:
+    """Return the nodes that the shutdown has seen without guests, unless a start has followed."""
+    if _has_start_begun(cluster) or not all(map(_is_disabled, list_marked_vms(cluster))):
+        return []
+    return [mark.node for mark in cluster.shutdown.nodes if not mark.stamp.is_resumed]
 
 
 def _has_stopped_services(cluster: Cluster) -> bool:
-    if _has_reached_nodes(cluster):
+    # A shutdown against the clock marks the nodes while the storage is still stopping.
+    if _list_emptied_nodes(cluster) and not cluster.shutdown.starts_by_itself:
         return True
     are_managed = all(each.managed for each in list_services(cluster))
     return are_managed and all(map(_is_disabled, list_marked_services(cluster)))
@@ -170,8 +180,7 @@ def _may_hide_guests(cluster: Cluster, node: Node, before: Power | None) -> bool
     was_empty = before is not None and name not in before.activity.unknown_nodes
     if was_empty and not node.unclean and not _has_start_begun(cluster):
         return False
-    if not _has_reached_nodes(cluster):
+    emptied = _list_emptied_nodes(cluster)
+    if not emptied:
         return True
-    was_seen_empty = any(mark.node == name for mark in cluster.shutdown.nodes)
-    was_in_use = any(name in mark.nodes for mark in cluster.shutdown.resources)
-    return was_in_use and not was_seen_empty
+    return name not in emptied and name not in cluster.shutdown.stamp.absent

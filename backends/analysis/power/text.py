@@ -83,10 +83,13 @@ def _list_start(cluster: Cluster, power: Power) -> Iterator[Item]:
     yield replace(nodes, status=Status.UNDONE) if is_left_out else nodes
     yield _stage("Pacemaker", _describe_pacemaker(cluster, power), is_done=has_formed)
     has_run = {mark.resource for mark in cluster.shutdown.resources if mark.nodes}
+    vms = [vm for vm in cluster.vms if vm.id in has_run or not vm.is_disabled]
     if services := [each for each in list_marked_services(cluster) if each.id in has_run]:
         up = sum(bool(each.roles) and not each.pending for each in services)
-        yield _stage("Storage", f"{up} of {len(services)} running", is_done=up == len(services))
-    vms = [vm for vm in cluster.vms if vm.id in has_run or not vm.is_disabled]
+        # The VMs wait for their storage. What is still missing then starts with one of them.
+        is_turn_of_vms = any(not vm.is_disabled for vm in list_marked_vms(cluster))
+        is_done = up == len(services) or (is_turn_of_vms and power.state is PowerState.STARTING)
+        yield _stage("Storage", f"{up} of {len(services)} resources running", is_done=is_done)
     up = sum(presence(cluster, vm).is_up for vm in vms)
     rest = f"; {_describe_rest(cluster)}" if power.state is PowerState.INCOMPLETE else ""
     yield _stage("Guests", f"{up} of {len(vms)} running{rest}", is_done=up == len(vms))

@@ -5,8 +5,11 @@ from __future__ import annotations
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.scenarios import add_newcomer
 from backends.journal.store import Journal
+from backends.model.errors import WorkflowFailed
+from backends.operations.resume import find_interrupted
 from support.app_operator import Operator, at_the_app
 from support.app_scene import confirm
+from tui.dialogs.notice import error_content, fold_notice
 
 
 async def choose(operator: Operator, action: str) -> None:
@@ -101,3 +104,25 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
         await confirm(operator)
         await operator.until_sees("running again with 5 VMs", step_s=1)
     assert [each.node for each in world.state.fencing] == ["charlie"]
+    assert not find_interrupted(backend, journal).left_alone
+
+
+def test_long_error_keeps_its_cause_and_its_advice():
+    error = WorkflowFailed("wiki still runs; " * 80, fix="stop it")
+    lines = fold_notice(error_content(error).plain + "\nweb1 is stopped" * 20, 56, 11)
+    assert len(lines) == 11
+    assert lines[0].startswith("wiki still runs")
+    assert "What to do  stop it" in lines
+
+
+async def test_nodes_of_the_demo_come_back_on():
+    backend = SimulatedBackend(3, 0, 1, speed=0, scenario="calm")
+    backend.restores_power = True
+    async with backend:
+        hosts = backend.world.state.hosts
+        for name in hosts:
+            backend.world.execute(("systemctl", "poweroff"), name)
+        await backend.refresh()
+        assert not any(host.alive for host in hosts.values())
+        await backend.advance(60)
+        assert all(host.alive for host in hosts.values())

@@ -65,7 +65,7 @@ def list_problems(cluster):
         (replace(STOPPED, shutdown=mark("resumed=true")), "web1 and fs have not started"),
         (replace(STOPPED, nodes=(SILENT,)), "not known what runs on alpha"),
         (UNANSWERED, "not known what runs on alpha"),
-        (replace(UNANSWERED, shutdown=mark("start=automatic", ["alpha"])), "not known what runs"),
+        (replace(UNANSWERED, shutdown=mark(nodes=["bravo"])), "not known what runs"),
         (replace(UNANSWERED, quorum=None, resources=(Resource("fs"),)), "whether the storage"),
     ],
 )
