@@ -235,7 +235,8 @@ def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResu
         state.engage(guest, None)
     if guest.activity is not None:
         return CommandResult(OK)
-    if guest.maintenance or state.maintenance or not (guest.failed or guest.blocked):
+    is_left_alone = guest.maintenance or state.maintenance or not guest.managed
+    if is_left_alone or not (guest.failed or guest.blocked):
         operations.probe(state, guest)
     else:
         guest.blocked = False
