@@ -66,7 +66,7 @@ async def survey_nodes(backend: Backend) -> Survey:
     absent = tuple(name for name in names if _is_absent(backend.cluster, answers[name]))
     late = [name for name in names if name not in absent and not is_complete(answers[name])]
     answers |= await backend.examine(dict.fromkeys(late, asked))
-    mounts = await run_in_thread(_list_mounts_without_sanlock, await backend.configuration())
+    mounts = await run_in_thread(list_mounts_without_sanlock, await backend.configuration())
     vms = {vm.domain or vm.id: vm.id for vm in backend.cluster.vms}
     nodes, others, leases, lockspaces, unlisted = [], [], [], [], []
     guests: dict[str, str] = {}
@@ -147,7 +147,7 @@ def _is_absent(cluster: Cluster, facts: Facts) -> bool:
     return is_unreachable and (has_left or cluster.stale_pacemaker() is not None)
 
 
-def _list_mounts_without_sanlock(cib: bytes) -> dict[str, str]:
+def list_mounts_without_sanlock(cib: bytes) -> dict[str, str]:
     """Return the directory of each Filesystem resource whose stop does not wait for sanlock."""
     config = ResolvedConfig(parse(cib, "cibadmin"))
     dependencies = read_dependencies(config.root, members_of(config.root))

@@ -90,7 +90,14 @@ def shutdown_cluster(
     usual_depth = Depth.STORAGE if within_s is None else Depth.NODES
     depth = Depth[until.upper()] if until else usual_depth
     options = ShutdownOptions(depth, words, storage_prepared, within_s)
-    connect = partial(invoke, session, given, "shutdown-cluster", accepts_shutdown=True)
+    connect = partial(
+        invoke,
+        session,
+        given,
+        "shutdown-cluster",
+        accepts_shutdown=True,
+        accepts_stopped=within_s is not None,
+    )
     if within_s is None or given.dry_run:
         return connect(partial(_shut_down, options))
     if not given.yes:

@@ -146,7 +146,7 @@ class Guests:
 
     async def _send_due(self) -> None:
         now = self.now
-        due = [each for node in now.answers for each in policy.list_due_commands(now, node)]
+        due = [each for node in now.sights for each in policy.list_due_commands(now, node)]
         if now.cluster.stale_pacemaker() is None:
             due += policy.list_due_probes(now)
             due += protection.list_failure_probes(now.cluster)

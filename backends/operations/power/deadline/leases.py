@@ -10,7 +10,7 @@ from backends.model import commands
 from backends.model.findings import NO_ANSWER
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Stage
-from backends.operations.power.obstacles import _list_mounts_without_sanlock
+from backends.operations.power.obstacles import list_mounts_without_sanlock
 
 _LOCKSPACE = re.compile(r"^s ([^:]*:\d+:(/.*):\d+)", re.MULTILINE)
 
@@ -22,8 +22,6 @@ async def leave_lockspaces(run: Run, node: str) -> None:
 
     facts = await run.backend.collect(node, (STATUS,))
     for lockspace, path in _LOCKSPACE.findall(facts.outputs.get(STATUS.name, NO_ANSWER).stdout):
-        mounts = await run_in_thread(
-            _list_mounts_without_sanlock, await run.backend.configuration()
-        )
+        mounts = await run_in_thread(list_mounts_without_sanlock, await run.backend.configuration())
         if any(map(PurePosixPath(path).is_relative_to, mounts.values())):
             await run.on_node(commands.leave_lockspace(lockspace, node), Stage.CHANGING)

@@ -71,9 +71,16 @@ def _lacks_libvirt(now: Situation, node: str) -> bool:
 
 
 def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
-    """Yield what has to be sent to a node that answers."""
-    sight = now.answers[node]
-    if sight.has_libvirt:
+    """Yield what has to be sent to a node."""
+    sight = now.sights.get(node)
+    if sight is None:
+        return
+    if now.now_s >= now.times.force_s:
+        # Also if the last question has failed, since there is no later chance.
+        yield from (commands.power_off(domain, node) for domain in sight.domains)
+    elif sight.is_silent:
+        return
+    elif sight.has_libvirt:
         for domain, state in sight.domains.items():
             yield from _treat_guest(now, node, domain, state)
     elif sight.domains and (host := now.cluster.node(node)):
@@ -82,9 +89,6 @@ def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
 
 
 def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator[Command]:
-    if now.now_s >= now.times.force_s:
-        yield commands.power_off(domain, node)
-        return
     vm = now.vms.get(domain)
     is_patient = now.now_s < now.times.ask_all_s
     if is_patient and _would_be_restarted(now, vm, node):
@@ -170,9 +174,19 @@ def _is_doubtful(now: Situation, name: str) -> bool:
     return node is not None and (node.unclean or node.state not in LOST)
 
 
+def list_running(now: Situation) -> list[str]:
+    """Return the guests that are known to run. Pacemaker knows those of a member without SSH."""
+    running = {*map(now.name_of, now.places)}
+    if now.cluster.stale_pacemaker() is None:
+        members = {node.name for node in now.cluster.nodes if node.state not in LOST}
+        unseen = members - now.answers.keys()
+        running.update(vm.id for vm in now.cluster.vms if unseen.intersection(vm.nodes))
+    return sorted(running)
+
+
 def list_awaited(now: Situation) -> list[str]:
     """Return the guests and nodes for whose sake the storage has to stay."""
-    awaited = {*map(now.name_of, now.places)}
+    awaited = {*list_running(now)}
     times = now.times
     if now.now_s < times.ask_all_s:
         awaited.update(name for name in list_hosts(now.cluster) if name not in now.sights)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.model import commands
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import LOST, VM, Cluster
 from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -23,7 +23,7 @@ from backends.pacemaker.cib.vm_settings import own_operation
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
 
-_MARGIN_S = 15
+_MARGIN_S = 8
 """Includes the 5 s that the agent keeps for itself."""
 _PURPOSE = "give their guests all the time, and let no failure fence a node"
 
@@ -59,8 +59,9 @@ def protect_stops(
     cluster: Cluster, vms: Iterable[VM], rules: StopRules, left_s: float
 ) -> Iterator[Command]:
     """Yield the temporary edits for these VMs. `left_s`: the time until guests are forced off."""
+    members = {node.name for node in cluster.nodes if node.state not in LOST}
     for vm in vms:
-        if not vm.nodes and vm.id not in cluster.busy_resources:
+        if members.isdisjoint(vm.nodes) and vm.id not in cluster.busy_resources:
             continue
         options = {}
         if vm.stop_on_fail == "fence":

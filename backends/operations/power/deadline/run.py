@@ -14,6 +14,7 @@ from functools import partial
 from backends.aio.race import cancel, until_one_ends
 from backends.audit.boot import ENABLED, read_cluster_units
 from backends.model.cluster import Cluster
+from backends.model.commands import power_off_node
 from backends.model.errors import WorkflowFailed
 from backends.model.fencings import list_new_fencings
 from backends.model.findings import NO_ANSWER
@@ -34,6 +35,7 @@ from backends.operations.power.options import POWER_OFF, Depth, ShutdownOptions
 from backends.operations.reboot.boot_id import BOOT_ID, boot_id
 
 _RETRY_AFTER_S = 1.0
+_POWER_OFF_ATTEMPTS = 3
 _LEAST_S = 1.0
 """The command to power off gets this long even after the deadline."""
 
@@ -88,7 +90,7 @@ class TimedShutdown:
     def _record_guests(self) -> None:
         now, outcome = self._guests.now, self._outcome
         outcome.forced = sorted(map(now.name_of, self._guests.forced))
-        outcome.still_running = sorted(map(now.name_of, now.places.keys() - self._guests.forced))
+        outcome.still_running = sorted({*policy.list_running(now)} - {*outcome.forced})
         outcome.doubtful_nodes = policy.list_doubtful_nodes(now)
         outcome.silent_nodes = [
             name
@@ -101,17 +103,21 @@ class TimedShutdown:
     async def _stop_resources(self) -> bool:
         """Stop the storage unless a guest still needs it. Return whether all that is done."""
         depth, steps = self._options.depth, [self._end_protection]
-        if depth >= Depth.STORAGE and not self._guests.now.places:
+        if depth >= Depth.STORAGE and not policy.list_running(self._guests.now):
             steps.append(self._stop_storage)
         if depth >= Depth.PACEMAKER:
             steps.append(self._mark_nodes)
         await asyncio.gather(*map(self._while_pacemaker_runs, steps))
+        cluster = self._run.cluster
+        if not cluster.shutdown:
+            self._outcome.steps.append("the shutdown is not recorded in the CIB")
         if depth is Depth.GUESTS:
             return True
-        cluster = self._run.cluster
         active = [each.id for each in edits.list_services(cluster) if each.roles or each.pending]
         if cluster.stale_pacemaker():
-            return not active  # The last state tells nothing about the storage now.
+            if active:
+                self._outcome.steps.append(f"it is not known whether {some_of(active)} stopped")
+            return not active
         result = f"{some_of(active)} did not stop" if active else "the storage has stopped"
         self._outcome.steps.append(result)
         return not active
@@ -162,7 +168,7 @@ class TimedShutdown:
         run = self._run
         await asyncio.gather(*(leave_lockspaces(run, node) for node in self._guests.now.answers))
         await self._guests.wait()  # A start that was pending may have brought one up since.
-        if self._guests.now.places:
+        if policy.list_running(self._guests.now):
             return
         write = partial(
             edits.stop_services, owner=run.life.owner, until=self._until, starts_by_itself=True
@@ -262,14 +268,19 @@ class TimedShutdown:
             steps = (attempt(self._power_off_node(name, words), share_s) for name in group)
             results = zip(group, await asyncio.gather(*steps), strict=True)
             failures |= {name: why for name, why in results if why}
-        if off := sorted({*names} - failures.keys()):
+        if off := sorted({*names} - failures.keys() - {*self._outcome.silent_nodes}):
             self._outcome.steps.append(f"{all_of(off)} {'are' if off[1:] else 'is'} powering off")
         self._outcome.steps += (f"{name} may still be on ({why})" for name, why in failures.items())
         return bool(names) and not failures
 
     async def _power_off_node(self, node: str, words: Sequence[str]) -> None:
-        if failure := await nodes.power_off(self._run, node, words, waits=False):
-            raise WorkflowFailed(failure)
+        run = self._run
+        for _ in range(_POWER_OFF_ATTEMPTS):
+            failure = await attempt(run.on_node(power_off_node(node, words), Stage.CHANGING))
+            # The connection may end with the node, or another run was faster.
+            if failure is None or await boot_id(run.backend, node) is None:
+                return
+        raise WorkflowFailed(failure or "")
 
     def _note(self, text: str) -> None:
         self._run.say(Stage.CHANGING, text, is_note=True)

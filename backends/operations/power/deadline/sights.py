@@ -49,9 +49,12 @@ async def look_at(backend: Backend, node: str) -> Sight | None:
     for line in facts.outputs.get(HALTED.name, NO_ANSWER).lines:
         state, _, name = line.partition("\t")
         halted[name] = state
+    listing = facts.outputs.get(DOMAINS.name, NO_ANSWER)
+    # While all guests shut down at once, libvirt may be slow without being hung.
+    is_only_slow = not listing.answered and not listing.is_skipped
     return Sight(
         domains={name: halted.get(name, RUNNING) for name in sorted(names)},
-        has_libvirt=facts.outputs.get(DOMAINS.name, NO_ANSWER).ok,
+        has_libvirt=listing.ok or is_only_slow,
         has_pacemaker="pacemaker-controld" in facts.outputs.get(PROCESSES.name, NO_ANSWER).stdout,
     )
 
