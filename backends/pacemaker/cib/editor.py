@@ -78,7 +78,7 @@ class Editor:
                 purposes.append(f"move the meta attributes of {name} out of vmferry's record")
         for record in taken_back:
             if self._take_back(record):
-                purposes.append(f"restore the migration settings of {record.resource}")
+                purposes.append(_describe_restoring(record))
         if whole is not None:
             changes = [*patches.find_changes(whole, configuration, patches.path_of(configuration))]
         else:
@@ -249,6 +249,14 @@ class Editor:
         for each in stored:
             records.store(resource, replace(each, settings=rest, prefers=None))
         return any(map(_is_safeguard, in_force))
+
+
+def _describe_restoring(record: Record) -> str:
+    """A shutdown overrides the stops of all VMs, so these share one purpose."""
+    operations = [each.action or each.operation for each in record.settings if each.operation]
+    if operations and not any("migrate" in name for name in operations):
+        return "restore the stop settings of the VMs"
+    return f"restore the migration settings of {record.resource}"
 
 
 def _reaches_anywhere(edit: Command) -> bool:

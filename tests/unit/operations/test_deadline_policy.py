@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
-from backends.operations.power.deadline.policy import Situation, list_due_commands, list_running
+from backends.model.replace import replace
+from backends.operations.power.deadline.policy import (
+    Situation,
+    list_due_commands,
+    list_running,
+    list_vms_to_disable,
+)
 from backends.operations.power.deadline.sights import Sight
 from backends.operations.power.timetable import make_timetable
 
@@ -51,3 +57,10 @@ def test_guest_is_forced_even_if_its_node_has_missed_the_last_question():
 
 def test_guest_of_a_member_without_ssh_counts_as_running():
     assert list_running(situation(None, Sight())) == ["db"]
+
+
+def test_minority_shuts_its_guest_down_without_a_write():
+    now = situation(Sight({"db": "running"}), None, role=None)
+    lost = replace(NODES[1], state=NodeState.UNCLEAN, unclean=True)
+    now = replace(now, cluster=replace(now.cluster, quorum=False, nodes=(NODES[0], lost)))
+    assert (list_vms_to_disable(now), list_verbs(now)) == ([], [("alpha", "shutdown")])

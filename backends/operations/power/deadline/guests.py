@@ -124,7 +124,7 @@ class Guests:
             end_s = min(clock.now_s + _FIRST_LOOK_S, clock.times.ask_all_s / 2)
             await clock.wait(lambda: len(self._sights) == len(self._slots), end_s)
         is_due = self._disabled_s is None or policy.list_vms_to_disable(self.now)
-        if not is_due or run.cluster.stale_pacemaker():
+        if not is_due or run.cluster.stale_pacemaker() or policy.is_cut_off(run.cluster):
             return
         try:
             await run.during_copy(self._list_edits, Stage.CHANGING)

@@ -58,9 +58,18 @@ def list_hosts(cluster: Cluster) -> list[str]:
     return [node.name for node in cluster.nodes if node.kind is not NodeKind.GUEST]
 
 
+def is_cut_off(cluster: Cluster) -> bool:
+    """Return whether a majority may be running elsewhere. Nothing is written then: this CIB could
+    replace the majority's later, and stop its VMs. A minority starts no guest anyway."""
+    is_minority = cluster.quorum is False and cluster.no_quorum_policy != "ignore"
+    return is_minority and any(node.unclean for node in cluster.nodes)
+
+
 def list_vms_to_disable(now: Situation) -> list[VM]:
     """Include the VMs that Pacemaker leaves alone: a probe, or the end of a maintenance, would
     start them again."""
+    if is_cut_off(now.cluster):
+        return []
     enabled = (vm for vm in now.cluster.vms if not vm.is_disabled and not vm.orphan)
     return [vm for vm in enabled if not any(_lacks_libvirt(now, node) for node in vm.nodes)]
 
@@ -108,7 +117,7 @@ def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator
 def _would_be_restarted(now: Situation, vm: VM | None, node: str) -> bool:
     # A domain without a resource may belong to a VM whose definition could not be read.
     owners = [vm] if vm else [each for each in now.cluster.vms if each.domain is None]
-    if all(each.is_disabled or each.orphan for each in owners):
+    if is_cut_off(now.cluster) or all(each.is_disabled or each.orphan for each in owners):
         return False
     return now.cluster.stale_pacemaker() is None or now.answers[node].has_pacemaker
 

@@ -124,6 +124,7 @@ class TimedShutdown:
 
     async def _while_pacemaker_runs(self, step: Callable[[], Awaitable[None]]) -> None:
         """Try a step until it succeeds, its time is over, or another run has stopped Pacemaker."""
+        end_s = self._clock.times.give_up_storage_s
         failure = None
 
         async def insist() -> None:
@@ -135,17 +136,17 @@ class TimedShutdown:
                 await asyncio.sleep(_RETRY_AFTER_S)
 
         async def watch() -> None:
-            await self._clock.wait(self._has_lost_pacemaker, self._clock.times.give_up_storage_s)
+            await self._clock.wait(self._cannot_write, end_s)
 
-        if self._has_lost_pacemaker() or not self._clock.left_s(
-            self._clock.times.give_up_storage_s
-        ):
+        if self._cannot_write() or self._clock.now_s >= end_s:
             return
         await until_one_ends(insist(), watch())
-        if failure and not self._has_lost_pacemaker():
+        if failure and not self._cannot_write():
             self._note(f"continuing after an error ({failure})")
 
-    def _has_lost_pacemaker(self) -> bool:
+    def _cannot_write(self) -> bool:
+        if policy.is_cut_off(self._run.cluster):
+            return True
         if self._run.cluster.stale_pacemaker() is None:
             return False
         return not any(each.has_pacemaker for each in self._guests.now.answers.values())
