@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 
 import pytest
 
@@ -235,3 +236,17 @@ async def test_mark_of_a_later_release_is_left_alone_but_keeps_no_guest_running(
     restore_power(site)
     assert "a later release" in (await site.vmferry(AT_BOOT, 4)).last_line
     assert site.world.guest("db").shutdown_mark == "format=2"
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+@on_site
+async def test_battery_that_ends_early_leaves_nothing_behind(site, is_enabled):
+    set_enabled(site, is_enabled)
+    before = site.places(), list_settings(site.state)
+    site.world.guest("db").shutdown_s = math.inf
+    asyncio.get_running_loop().call_later(30, site.world.cut_power)
+    await site.vmferry(ON_BATTERY, 1)
+    restore_power(site)
+    assert site.world.cluster().records
+    await site.vmferry(AT_BOOT)
+    assert (site.places(), list_settings(site.state)) == before

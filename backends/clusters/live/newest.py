@@ -20,18 +20,16 @@ from backends.pacemaker.agents import Agents
 if TYPE_CHECKING:
     from backends.clusters.live.state import PacemakerState
 
-CONNECTS_WITHIN_S = 3.0
-"""How long a node that is off delays a command."""
-
 
 async def fetch_newest(
-    known: PacemakerState, hosts: Iterable[Host], agents: Agents
+    known: PacemakerState, hosts: Iterable[Host], agents: Agents, within_s: float
 ) -> PacemakerState:
-    """Return the newest of `known` and the CIBs that these nodes have on disk."""
+    """Return the newest of `known` and the CIBs that these nodes have on disk. `within_s`: the
+    time that a node gets to accept the connection."""
 
     async def fetch(host: Host) -> PacemakerState | None:
         try:
-            async with asyncio.timeout(stretch(CONNECTS_WITHIN_S)):
+            async with asyncio.timeout(stretch(within_s)):
                 await host.connect()
         except (TimeoutError, VmferryError):
             return None

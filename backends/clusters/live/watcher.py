@@ -154,8 +154,21 @@ class PacemakerWatcher:
             self.show_saved()
 
     async def _search_nodes(self) -> None:
+        """Take a Pacemaker that most nodes belong to, or else the newest CIB."""
+        await until_one_ends(self._wait_for_majority(), self._take_newest())
+
+    async def _wait_for_majority(self) -> None:
+        """End only if there is one. A node that is off then delays nothing."""
+        with suppress(VmferryError):
+            host, reading = await self._fail_over()
+            if not newest.lacks_majority(reading.cluster):
+                await self._accept(host, reading)
+                return
+        await asyncio.Event().wait()
+
+    async def _take_newest(self) -> None:
         """Take the newest saved CIB, and then any Pacemaker that is not behind it."""
-        found = await self._fetch_newest(self.reading)
+        found = await self._fetch_newest(self.reading, FAILOVER_S)
         if self._host is not None:
             return  # Pacemaker has started meanwhile.
         self._reading = found
@@ -165,9 +178,11 @@ class PacemakerWatcher:
                 attempts = map(self._try_host, hosts)
                 await self._accept(*await first_success(*attempts, raises=VmferryError))
 
-    async def _fetch_newest(self, known: PacemakerState) -> PacemakerState:
+    async def _fetch_newest(
+        self, known: PacemakerState, within_s: float = QUORUM_WITHIN_S
+    ) -> PacemakerState:
         hosts = map(self._host_pool.host, newest.list_absent_members(known.cluster))
-        return await newest.fetch_newest(known, hosts, self._agents)
+        return await newest.fetch_newest(known, hosts, self._agents, within_s)
 
     async def find_missed_shutdown(self) -> str | None:
         live = self.reading

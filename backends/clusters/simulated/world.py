@@ -217,6 +217,7 @@ class World:
     def cut_power(self) -> None:
         """Cut the power of all nodes at once."""
         node_faults.cut_power(self.state)
+        self._painter = SnapshotBuilder()  # A saved CIB has no status.
         # Whoever connects next reads the saved CIB, which has no status.
         self._painter = SnapshotBuilder()
         self._painter.paint(self.state)

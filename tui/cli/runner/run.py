@@ -135,7 +135,7 @@ def invoke(
     context = Context(session.connect(target), Journal.default(), policy=target.policy)
 
     context.backend.accepts_shutdown = accepts_shutdown
-    context.backend.accepts_stopped = accepts_stopped
+    context.backend.accepts_stopped = accepts_stopped or within_s is not None
 
     async def connected() -> None:
         printer = ProgressPrinter(as_json=given.as_json, verbose=given.verbose)

@@ -8,6 +8,7 @@ from backends.model import commands
 from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.replace import replace
+from backends.model.shutdown import SHUTDOWN, ResourceMark, Stamp
 from backends.operations.core.guests import DOMAINS
 from backends.operations.power.edits import list_homes
 from backends.operations.power.options import Depth, ShutdownOptions
@@ -110,3 +111,12 @@ async def test_vm_that_does_not_come_up_is_no_success(backend, context):
     backend.world.guest("web1").cannot_start_on = frozenset(backend.world.state.hosts)
     with pytest.raises(WorkflowFailed, match="web1 is not running"):
         await start(context)
+
+
+async def test_start_ends_at_a_shutdown_that_is_newer_than_its_plan(backend, context):
+    proposal = await propose(context)
+    newer = ResourceMark("web1", ("alpha",), stamp=Stamp(since="2999-01-01T00:00:00Z"))
+    typed(backend, *commands.set_meta("web1", SHUTDOWN, newer.text).argv)
+    with pytest.raises(WorkflowFailed, match="a newer shutdown"):
+        await confirm_and_run(proposal)
+    assert len(list_down(backend)) == 3
