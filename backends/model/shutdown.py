@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from urllib.parse import quote, unquote
 
 from msgspec import Struct
 
-from backends.model.text import some_of
+from backends.model.text import moment_text, some_of
 
 SHUTDOWN = "vmferry-shutdown"
 """The name of the meta attribute and of the node attribute. Neither is a `Record`, because they
@@ -107,8 +108,18 @@ class Shutdown(Struct, frozen=True):
         return bool(self.resources or self.nodes or self.unreadable)
 
     def __str__(self) -> str:
-        author = f" by {self.stamp.by} at {self.stamp.since}" if self.stamp.by else ""
-        return f"the cluster was shut down{author}"
+        return self.describe(now=0.0)  # so the date is always given
+
+    def describe(self, now: float) -> str:
+        """Say who has shut the cluster down, and when in local time."""
+        stamp, text = self.stamp, "the cluster was shut down"
+        if not stamp.by:
+            return text
+        try:
+            when = moment_text(datetime.fromisoformat(stamp.since).timestamp(), now)
+        except (ValueError, OverflowError):
+            return f"{text} by {stamp.by}"
+        return f"{text} by {stamp.by} at {when}"
 
     @property
     def _stamps(self) -> list[Stamp]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.power.state import list_marked_vms
 from backends.analysis.power.text import describe_power
 from backends.model.cluster import Cluster
 from backends.model.power import Power, PowerState
@@ -28,7 +29,7 @@ def judge_power(cluster: Cluster, power: Power | None) -> Problem:
     """Judge a cluster with marks of a shutdown. For monitoring, stopped guests are an error."""
     if power is None:
         return _judge_leftover_marks(cluster)
-    text, steps = describe_power(cluster, power), _list_steps(power)
+    text, steps = describe_power(cluster, power), _list_steps(cluster, power)
     return Problem(Grade.ERROR, ProblemKind.SHUT_DOWN, text, fault="the shutdown", steps=steps)
 
 
@@ -42,15 +43,21 @@ def is_expected(cluster: Cluster, power: Power, problem: Problem) -> bool:
     return False
 
 
-def _list_steps(power: Power) -> tuple[Step, ...]:
+def _list_steps(cluster: Cluster, power: Power) -> tuple[Step, ...]:
     if power.state is PowerState.OFF:
         return (_START,)
     if power.state is not PowerState.INCOMPLETE:
         return ()
     if power.is_start:
-        return (Step("repeat the start", START_CLUSTER, START_KEY),)
+        started = [vm.id for vm in list_marked_vms(cluster) if not vm.is_disabled]
+        also = f", which also restores the settings of {some_of(started)}" if started else ""
+        return (Step(f"repeat the start{also}", START_CLUSTER, START_KEY),)
+    until = cluster.shutdown.stamp.until
+    option = f" --until {until}" if until in ("pacemaker", "nodes") else ""
     return (
-        Step("resolve that, and repeat the shutdown", "vmferry shutdown-cluster", RETRY_KEY),
+        Step(
+            "resolve that, and repeat the shutdown", f"vmferry shutdown-cluster{option}", RETRY_KEY
+        ),
         Step("or start the cluster again", START_CLUSTER, START_KEY),
     )
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 
 from backends.analysis.power.state import (
     is_pacemaker_silent,
@@ -17,7 +16,7 @@ from backends.model.checklist import Item, Status
 from backends.model.cluster import Cluster
 from backends.model.power import Power, PowerState
 from backends.model.replace import replace
-from backends.model.text import moment_text, some_of
+from backends.model.text import some_of
 
 KEEP_STORAGE_ON = "keep the storage on"
 
@@ -25,7 +24,7 @@ KEEP_STORAGE_ON = "keep the storage on"
 def describe_power(cluster: Cluster, power: Power) -> str:
     """Return the sentence with which all front ends lead."""
     if power.state is PowerState.OFF:
-        return f"the cluster was shut down{describe_author(cluster)}"
+        return cluster.shutdown.describe(cluster.taken_at)
     if power.state is PowerState.STARTING:
         return "the cluster is starting"
     if power.state is PowerState.STOPPING:
@@ -34,18 +33,6 @@ def describe_power(cluster: Cluster, power: Power) -> str:
         return f"the start is incomplete; {KEEP_STORAGE_ON} ({_describe_rest(cluster)})"
     facts = [*_describe_guests(power), *_describe_resources(power)] or ["Pacemaker still runs"]
     return f"the shutdown is incomplete; {KEEP_STORAGE_ON} ({'; '.join(facts)})"
-
-
-def describe_author(cluster: Cluster) -> str:
-    """Return a text such as ` by ann@desk at 02:13:05`, in local time."""
-    last = cluster.shutdown.stamp
-    if not last.by:
-        return ""
-    try:
-        when = moment_text(datetime.fromisoformat(last.since).timestamp(), cluster.taken_at)
-    except (ValueError, OverflowError):
-        return f" by {last.by}"
-    return f" by {last.by} at {when}"
 
 
 def list_stages(cluster: Cluster, power: Power) -> list[Item]:
