@@ -121,6 +121,7 @@ async def test_nodes_of_the_demo_come_back_on():
     async with backend:
         hosts = backend.world.state.hosts
         for name in hosts:
+            backend.world.execute(("systemctl", "disable", "pacemaker"), name)  # as a shutdown does
             backend.world.execute(("systemctl", "poweroff"), name)
         await backend.refresh()
         assert not any(host.alive for host in hosts.values())
