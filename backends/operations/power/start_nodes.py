@@ -65,6 +65,14 @@ class NodeStart:
         members = nodes.list_members(run.cluster)  # a remote node joins with its resource
         self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
 
+    def admit_latecomers(self) -> list[str]:
+        """Let the nodes take part that were left out but have joined since, and return them."""
+        outside = readiness.list_outside(self._run.cluster, self.left_out)
+        late = [name for name in self.left_out if name not in outside]
+        self.names += late
+        self.left_out = outside
+        return late
+
     async def wait_for(self, find_missing: FindMissing) -> list[str]:
         """Wait until nothing is missing, and return what still is when the time is up."""
 

@@ -98,6 +98,9 @@ class _Start:
         # A simultaneous start may have had more luck.
         disabled = edits.list_disabled(run.cluster)
         left = {vm: why for vm, why in (refused | waiting).items() if vm in disabled}
+        late = self._nodes.admit_latecomers()
+        not_enabled += await nodes.try_round(run, nodes.plan_enabling(run.cluster, late))
+        joined += [name for name in late if name not in not_enabled]
         left_domains = await self._start_domains()
         # Nothing is left of the shutdown on a node that was outside the cluster before it.
         outsiders = at_boot.list_outsiders(run.cluster) if self._options.is_at_boot else []
