@@ -84,17 +84,21 @@ def describe_steps(
     depth = plan.attempts
     if has_guests:
         yield "the guests shut down in the order of their constraints, and none migrates"
+    can_stop = not cluster.maintenance and cluster.stale_pacemaker() is None
     staying = plan.list_names(Kind.UNSTOPPABLE_RESOURCE)
     services = [name for name in list_active_services(cluster) if name not in staying]
-    if depth >= Depth.STORAGE and services and not cluster.maintenance:
+    if depth >= Depth.STORAGE and services and can_stop:
         yield f"once no guest runs, Pacemaker stops {some_of(services)}"
     if depth >= Depth.PACEMAKER:
         yield "Pacemaker stops on all nodes, and then corosync"
-        if any(each.was_enabled for each in survey.nodes):
+        # With a deadline, that needs a mark that is sure to last.
+        is_sure = not {Kind.NO_QUORUM, Kind.NO_PACEMAKER} & {e.kind for e in plan.obstacles}
+        if is_sure and any(each.was_enabled for each in survey.nodes):
             yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
     if order:
         yield f"vmferry powers off {all_of(order)}"
-    yield f"the cluster remembers what ran where, for `{START_CLUSTER}`"
+    if cluster.shutdown or cluster.stale_pacemaker() is None:
+        yield f"the cluster remembers what ran where, for `{START_CLUSTER}`"
 
 
 def describe_time(plan: ShutdownPlan) -> Iterator[str]:
@@ -103,7 +107,9 @@ def describe_time(plan: ShutdownPlan) -> Iterator[str]:
         return
     total, guests = span_text(plan.longest_s), span_text(duration.guests_s)
     if within_s is None:
-        yield f"by the stop timeouts, it may take {total}, of which {guests} for the guests"
+        is_part = 0 < duration.guests_s < plan.longest_s
+        share = f", including {guests} for the guests" if is_part else ""
+        yield f"by the stop timeouts, it may take {total}{share}"
     elif duration.guests_s and duration.fits(within_s):
         force = span_text(make_timetable(within_s).force_s)
         yield f"it ends within {total}; the guests may need {guests}, and get {force}"

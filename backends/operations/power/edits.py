@@ -99,6 +99,8 @@ def stop_vms(
         *(commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
         *(commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
     )
+    if not vms:
+        return _join("renew the marks of the shutdown", edits)
     return _join("stop the VMs, and remember where they ran", edits)
 
 

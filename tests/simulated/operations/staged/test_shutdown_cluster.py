@@ -350,3 +350,14 @@ async def test_overtaken_run_does_not_advise_starting_pacemaker(backend, context
 async def test_stops_that_wait_for_each_other_add_up(backend, context, section, xml, guests_s):
     backend.configure(section, xml)
     assert (await propose(context)).plan.duration.guests_s == guests_s
+
+
+@pytest.mark.parametrize(
+    ("facts", "kind"), [({"quorum": False}, "no-quorum"), ({"stale": SILENCE}, "no-pacemaker")]
+)
+async def test_plan_with_a_deadline_needs_no_working_cluster(backend, context, facts, kind):
+    backend.show(partial(replace, **facts))
+    proposal = await propose_shutdown(context, ShutdownOptions(Depth.NODES, within_s=300))
+    assert (proposal.refusal, proposal.plan.reaches) == (None, Depth.NODES)
+    assert [each.kind for each in proposal.plan.obstacles] == [kind]
+    assert {*proposal.stopped} == {"web1", "web2", "db-primary"}
