@@ -17,9 +17,19 @@ from typing import TextIO
 
 from simulation.checkers import REFUSED
 from simulation.operations import OPERATIONS
-from simulation.search import choose_operation, list_cases, prepare_worker, search_seed
-from simulation.trial import Case, Result, run
+from simulation.outages import OUTAGES
+from simulation.search import (
+    choose_operation,
+    list_cases,
+    list_draws,
+    prepare_worker,
+    run,
+    search_seed,
+)
+from simulation.trial import Case, Result
 from tui.cli.startup import THRESHOLD
+
+_NAMES = [*OPERATIONS, *OUTAGES]
 
 
 def main() -> int:
@@ -50,7 +60,7 @@ def _parse_arguments() -> argparse.Namespace:
     add(
         "--operations",
         type=_parse_operations,
-        default=list(OPERATIONS),
+        default=_NAMES,
         metavar="A,B",
         help="run only these operations",
     )
@@ -64,8 +74,8 @@ def _parse_arguments() -> argparse.Namespace:
 
 def _parse_operations(text: str) -> list[str]:
     names = text.split(",")
-    if unknown := [name for name in names if name not in OPERATIONS]:
-        raise argparse.ArgumentTypeError(f"{unknown[0]} is not one of {', '.join(OPERATIONS)}")
+    if unknown := [name for name in names if name not in _NAMES]:
+        raise argparse.ArgumentTypeError(f"{unknown[0]} is not one of {', '.join(_NAMES)}")
     return names
 
 
@@ -79,8 +89,12 @@ def _run_chosen(given: argparse.Namespace, pool: Executor) -> Iterator[Result]:
     if given.seeds:
         first, _, last = given.seeds.partition("-")
         seeds = range(int(first), int(last or first) + 1)
-        wanted = [seed for seed in seeds if choose_operation(Random(seed)) in given.operations]
-        return pool.map(search_seed, wanted[sample])
+        wanted = [
+            (seed, names)
+            for seed, names in list_draws(seeds)
+            if choose_operation(Random(seed), names) in given.operations
+        ]
+        return pool.map(search_seed, *zip(*wanted[sample], strict=True))
     if given.replay or given.replay_file is not None:
         listed = (*given.replay, *(given.replay_file or ()))
         cases = [case for case in listed if case.operation in given.operations]

@@ -89,15 +89,13 @@ def _excuse_removal(trial: Trial, process: Process, setting: str) -> Reason | Li
 
 def check_exit(trial: Trial, process: Process) -> Iterator[str]:
     """Check a vmferry that has ended by itself."""
-    if "a bug in vmferry" in process.output["stderr"] + process.output["stdout"]:
-        yield f"{process} crashed: {process.last_line}"
     if process is trial.main:
         yield from check_exit_code(trial, process)
     own = trial.conduct[process].changed & trial.witness.settings()
     if process.code == 0 and (records := {each for each in own if "name=vmferry-run" in each}):
         yield f"{process} exited with 0, but has left {_join_ids(records)}"
     yield from _check_jobs(trial, process)
-    yield from _check_last_line(trial, process)
+    yield from check_words(trial, process)
 
 
 def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
@@ -115,8 +113,10 @@ def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
                 yield what
 
 
-def _check_last_line(trial: Trial, process: Process) -> Iterator[str]:
-    """Check that what the line says of the present is true."""
+def check_words(trial: Trial, process: Process) -> Iterator[str]:
+    """Check that it reports no bug, and that what its last line says of the present is true."""
+    if "a bug in vmferry" in process.output["stderr"] + process.output["stdout"]:
+        yield f"{process} crashed: {process.last_line}"
     state, conduct = trial.state, trial.conduct[process]
     line = process.last_line.partition("; before that, ")[0]
     for node, negation in _STANDBY.findall(line):

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import probes as answers
 from backends.model.errors import CommandFailed
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Action, Command, Transition
+from backends.operations.reboot.boot_id import BOOT_ID
 from simulation import clusters
 from simulation.disturbances import Query
 
@@ -32,6 +34,11 @@ class Connection(SimulatedBackend):
     async def pause(self, seconds: float) -> None:
         self._trial.notice_plan(self.process)
         await asyncio.sleep(seconds)
+
+    def own_boot_id(self) -> str | None:
+        """An operator with the name of a node stands for root on that node."""
+        host = self.world.state.hosts.get(self.process.operator.name)
+        return host and answers.answer(self.world.state, host, BOOT_ID).stdout.strip()
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         if self._trial.take_error(self.process, Query.PROBES):

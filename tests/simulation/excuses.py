@@ -55,6 +55,7 @@ class Limit(StrEnum):
     PIN = "A constraint can stay after a failure"
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
+    EMPTY_BATTERY = "A battery that fails early leaves the next boot to Pacemaker"
 
 
 @dataclass(eq=False)

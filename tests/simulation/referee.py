@@ -49,6 +49,8 @@ class Referee:
         """All VMs that have been among those."""
         self.troubled_at: dict[str, float] = {}
         """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
+        self.find_standing_excuse: Callable[[Harm], Reason | Limit | None] = lambda _: None
+        """For harm that no single event brings, such as the stops that `--within` accepts."""
         self.excused: dict[Harm, Excuse] = {}
         self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
         self._down_at: dict[str, float] = {}
@@ -72,6 +74,8 @@ class Referee:
 
     def _redeem(self, harm: Harm) -> bool:
         self._note(str(harm))
+        if self._ledger.accept(self.find_standing_excuse(harm), str(harm)):
+            return True
         if harm.what in AGGRAVATIONS and self._was_accident(harm._replace(what=STOPPED)):
             return True  # Only a consent depends on the kind of stop.
         if (excuse := self._ledger.redeem(harm)) is None:
@@ -256,7 +260,7 @@ class Referee:
         own = self.own_migrations
         guarded = foresee(self._witness, guarded=own) if own else future
         for harm, at in future.harms.items():
-            is_immediate = at == now and harm.what in (STOPPED, FENCED)
+            is_immediate = at == now and harm.what in (STOPPED, CUT_OFF, FENCED)
             if harm in other and not is_immediate:
                 continue
             stop = harm._replace(what=STOPPED)

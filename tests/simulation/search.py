@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import gc
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from operator import itemgetter
 
+from simulation import trial
 from simulation.caching import cache_pure_functions
 from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
 from simulation.operations import OPERATIONS
-from simulation.trial import Case, Result, run
+from simulation.outage_trial import OutageTrial
+from simulation.outages import OUTAGES
+from simulation.trial import Case, Result
 from tui.cli.startup import THRESHOLD
 
 _LATER_BY = 12
 """About as many moments as a recovery has."""
+_SEEDS_PER_OUTAGE = 9
 _PLAN = 1
 """The number of the moment at which the plan is shown."""
 _CHANGES_AND_FAILURES = (
@@ -38,6 +42,11 @@ def prepare_worker() -> None:
     gc.freeze()
 
 
+def run(case: Case) -> Result:
+    """Run the case of an operation or of a power cut."""
+    return trial.run(case, OutageTrial if case.operation in OUTAGES else None)
+
+
 @cache
 def _moments(operation: str, seed: int = WITH_DEPENDENT) -> list[tuple[str, int]]:
     return run(Case(seed, operation)).possible
@@ -45,6 +54,8 @@ def _moments(operation: str, seed: int = WITH_DEPENDENT) -> list[tuple[str, int]
 
 def list_cases(operation: str) -> list[Case]:
     """Return all cases of an operation that are not drawn at random."""
+    if operation in OUTAGES:
+        return singles(operation)
     cases = []
     for seed in PLAIN_SEEDS:
         cases += singles(operation, seed)
@@ -84,16 +95,24 @@ def _find_first_copy(operation: str, seed: int) -> int | None:
     return next((at for name, at in _moments(operation, seed) if name == "copy-fails"), None)
 
 
-def choose_operation(chance: random.Random) -> str:
+def choose_operation(chance: random.Random, names: Iterable[str]) -> str:
     """Draw the operation of a seed, which is its first random choice."""
-    return chance.choice(sorted(OPERATIONS))
+    return chance.choice(sorted(names))
 
 
-def seeded(seed: int) -> Result:
+def list_draws(seeds: Iterable[int]) -> Iterator[tuple[int, list[str]]]:
+    """Yield each seed with the names that it draws from. Some seeds also draw a power cut."""
+    for seed in seeds:
+        yield seed, list(OPERATIONS)
+        if seed % _SEEDS_PER_OUTAGE == 0:
+            yield seed, list(OUTAGES)
+
+
+def seeded(seed: int, names: Iterable[str] = OPERATIONS) -> Result:
     """Two to four disturbances on a generated cluster. Some come later than the undisturbed
     operation would last, so they meet what vmferry does about the first."""
     chance = random.Random(seed)
-    operation = choose_operation(chance)
+    operation = choose_operation(chance, names)
     possible = _moments(operation)
     kinds = sorted({name for name, _ in possible})
     strikes = [
@@ -105,9 +124,9 @@ def seeded(seed: int) -> Result:
     return run(Case(seed, operation, (first, *later)))
 
 
-def search_seed(seed: int) -> Result:
+def search_seed(seed: int, names: Iterable[str]) -> Result:
     """Run the case of a seed, and shorten it if it fails."""
-    result = seeded(seed)
+    result = seeded(seed, names)
     return shortened(result) if result.complaints else result
 
 

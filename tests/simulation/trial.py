@@ -28,7 +28,7 @@ from simulation.downtime import Downtime, Start, judge_start, list_held_down
 from simulation.excuses import Ledger, Limit
 from simulation.foresight import foresee, without_constraints
 from simulation.obstacles import VMFERRY, Obstacles
-from simulation.operations import OPERATIONS
+from simulation.operations import OPERATIONS, Operation
 from simulation.processes import Operator, Process, get_current_process, own_machines
 from simulation.referee import Referee
 from simulation.witness import (
@@ -86,19 +86,21 @@ class Result:
     """How often each `Reason` and each `Limit` has prevented a complaint."""
 
 
-def run(case: Case) -> Result:
+def run(case: Case, kind: type[Trial] | None = None) -> Result:
     """A disturbance that does not fit at its moment comes at the next one at which it does. The
     result's case has the moments at which they came."""
     homes = TemporaryDirectory(prefix="vmferry-simulation-", dir=_IN_MEMORY)
     with homes as home, own_machines(Path(home)):
-        trial = Trial(case, Path(home))
+        trial = (kind or Trial)(case, Path(home))
         with patch("tui.cli.runner.run.obtain_consent", trial.ask_operator):
             return run_virtually(trial.run(), trial.state.now)
 
 
 class Trial:
-    def __init__(self, case: Case, home: Path) -> None:
-        self.case, self.operation = case, OPERATIONS[case.operation]
+    disturbances = DISTURBANCES
+
+    def __init__(self, case: Case, home: Path, operation: Operation | None = None) -> None:
+        self.case, self.operation = case, operation or OPERATIONS[case.operation]
         self.result, self._due = Result(case._replace(strikes=())), list(case.strikes)
         self.world, self.roles = clusters.build(case.seed, EPOCH)
         self.operation.setup(self.world, self.roles)
@@ -288,7 +290,7 @@ class Trial:
             return
         self._moment += 1
         self._note(f"@{self._moment} {text}")
-        fitting = [name for name, each in DISTURBANCES.items() if each.fits(self, moment)]
+        fitting = [name for name, each in self.disturbances.items() if each.fits(self, moment)]
         self.result.possible += ((name, self._moment) for name in fitting)
         for name, at in [*self._due]:
             if at <= self._moment and name in fitting:
@@ -296,8 +298,8 @@ class Trial:
                 case = self.result.case
                 self.result.case = case._replace(strikes=(*case.strikes, (name, self._moment)))
                 self._note(f"!! {name}")
-                self._strike(name, DISTURBANCES[name])
-                if not DISTURBANCES[name].shares_moment:
+                self._strike(name, self.disturbances[name])
+                if not self.disturbances[name].shares_moment:
                     break
 
     def _strike(self, name: str, disturbance: Disturbance) -> None:
@@ -316,6 +318,15 @@ class Trial:
     def _own(self) -> Process | None:
         running = self.list_running() if self.main else ()
         return next((each for each in running if each.operator is self.operator), None)
+
+    def _has_moment(self, process: Process, _moment: Moment, _command: Command) -> bool:
+        return process is self._own()
+
+    def _check_write(self, process: Process, before: set[str], after: set[str]) -> Iterator[str]:
+        return checkers.check_write(self, process, before, after)
+
+    def _check_exit(self, process: Process) -> Iterator[str]:
+        return checkers.check_exit(self, process)
 
     def _note(self, text: str) -> None:
         self.result.trace.append(f"{self.state.now - self._epoch:8.2f} {text}")
@@ -348,7 +359,7 @@ class Trial:
                     if said.startswith(("an earlier run", "that failed")):
                         self._note(f"{process.operator.name} reads: {said}")
                 self._note(f"{process} exits with {process.code}: {process.last_line}")
-                self._complain(checkers.check_exit(self, process))
+                self._complain(self._check_exit(process))
                 self._note_what_must_stay(process)
 
         self._tasks.append(asyncio.create_task(follow()))
@@ -397,7 +408,7 @@ class Trial:
 
     async def send(self, process: Process, command: Command, writer: Writer) -> CommandResult:
         def pass_moment(moment: Moment, text: str) -> None:
-            if process is self._own():
+            if self._has_moment(process, moment, command):
                 self._reach(moment, text)
             elif moment is Moment.SENDING and not process.ended.is_set():
                 self._note(text)
@@ -449,7 +460,7 @@ class Trial:
             self.set_by_vmferry |= after - before - moved
             self.anchors = self.anchors & after | {*checkers.find_anchors(self, after - before)}
             self._note_holds(filter(self.is_purpose, after - before))
-            self._complain(checkers.check_write(self, process, before, after))
+            self._complain(self._check_write(process, before, after))
         return result
 
     def _is_colleagues_maintenance(self, setting: str) -> bool:
