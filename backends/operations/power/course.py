@@ -65,6 +65,11 @@ class ShutdownPlan(Struct, frozen=True):
             return self.options.within_s  # Slow guests get all the time that there is.
         return self.duration.total_s(self.attempts)
 
+    @property
+    def can_write(self) -> bool:
+        """Whether it changes the CIB. What a minority writes may be lost."""
+        return all(each.kind not in (Kind.NO_QUORUM, Kind.NO_PACEMAKER) for each in self.obstacles)
+
     def list_names(self, kind: Kind) -> list[str]:
         return [name for each in self.obstacles if each.kind is kind for name in each.names]
 
@@ -84,20 +89,18 @@ def describe_steps(
     depth = plan.attempts
     if has_guests:
         yield "the guests shut down in the order of their constraints, and none migrates"
-    can_stop = not cluster.maintenance and cluster.stale_pacemaker() is None
+    can_stop = plan.can_write and not cluster.maintenance
     staying = plan.list_names(Kind.UNSTOPPABLE_RESOURCE)
     services = [name for name in list_active_services(cluster) if name not in staying]
     if depth >= Depth.STORAGE and services and can_stop:
         yield f"once no guest runs, Pacemaker stops {some_of(services)}"
     if depth >= Depth.PACEMAKER:
         yield "Pacemaker stops on all nodes, and then corosync"
-        # With a deadline, that needs a mark that is sure to last.
-        is_sure = not {Kind.NO_QUORUM, Kind.NO_PACEMAKER} & {e.kind for e in plan.obstacles}
-        if is_sure and any(each.was_enabled for each in survey.nodes):
+        if plan.can_write and any(each.was_enabled for each in survey.nodes):
             yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
     if order:
         yield f"vmferry powers off {all_of(order)}"
-    if cluster.shutdown or cluster.stale_pacemaker() is None:
+    if plan.can_write:
         yield f"the cluster remembers what ran where, for `{START_CLUSTER}`"
 
 

@@ -134,7 +134,7 @@ async def _plan_stops(
         writes += edits.stop_services(cluster, owner, until=until, starts_by_itself=by_itself)
     if obstacle := checks.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
         plan = add_obstacles(plan, [obstacle])
-        if plan.early_end is EarlyEnd.REFUSED or obstacle.kind is Kind.NO_PACEMAKER:
+        if plan.early_end is EarlyEnd.REFUSED or not plan.can_write:
             return plan, ()
     actions = await predict_side_effects(backend, writes) if writes else ()
     blocked = foresight.list_blocked(cluster, actions, plan.obstacles)
@@ -204,9 +204,10 @@ def _plan_later_steps(
     marks = [each for each in survey.nodes if each.node not in out_of_reach]
     owner = new_owner("", "TIME")
     until, by_itself = plan.options.depth.name.lower(), plan.options.within_s is not None
+    marked = marks if plan.can_write else []
     return [
-        *edits.mark_nodes(cluster, marks, owner, until=until, starts_by_itself=by_itself),
-        *nodes.plan_disabling(cluster, marks),
+        *edits.mark_nodes(cluster, marked, owner, until=until, starts_by_itself=by_itself),
+        *nodes.plan_disabling(cluster, marked),
         *chain(*nodes.plan_stop(cluster, marks)),
         *(commands.power_off_node(name, plan.options.command) for name in order),
     ]

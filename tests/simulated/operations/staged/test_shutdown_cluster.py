@@ -360,4 +360,5 @@ async def test_plan_with_a_deadline_needs_no_working_cluster(backend, context, f
     proposal = await propose_shutdown(context, ShutdownOptions(Depth.NODES, within_s=300))
     assert (proposal.refusal, proposal.plan.reaches) == (None, Depth.NODES)
     assert [each.kind for each in proposal.plan.obstacles] == [kind]
+    assert {each.argv[1] for each in proposal.commands} == {"stop", "poweroff"}
     assert {*proposal.stopped} == {"web1", "web2", "db-primary"}
