@@ -31,6 +31,8 @@ class ShutdownPlan(Struct, frozen=True):
     """With edits in place of patches, for the check of permissions."""
     obstacles: tuple[Obstacle, ...] = ()
     duration: Duration | None = None
+    can_write: bool = True
+    """Whether it may change the CIB."""
 
     @property
     def unhandled(self) -> list[Obstacle]:
@@ -66,9 +68,9 @@ class ShutdownPlan(Struct, frozen=True):
         return self.duration.total_s(self.attempts)
 
     @property
-    def can_write(self) -> bool:
-        """Whether it changes the CIB. What a minority writes may be lost."""
-        return all(each.kind not in (Kind.NO_QUORUM, Kind.NO_PACEMAKER) for each in self.obstacles)
+    def disables_pacemaker(self) -> bool:
+        """Without quorum, the mark by which a start enables it again may be lost."""
+        return self.can_write and all(each.kind is not Kind.NO_QUORUM for each in self.obstacles)
 
     def list_names(self, kind: Kind) -> list[str]:
         return [name for each in self.obstacles if each.kind is kind for name in each.names]
@@ -96,7 +98,7 @@ def describe_steps(
         yield f"once no guest runs, Pacemaker stops {some_of(services)}"
     if depth >= Depth.PACEMAKER:
         yield "Pacemaker stops on all nodes, and then corosync"
-        if plan.can_write and any(each.was_enabled for each in survey.nodes):
+        if plan.disables_pacemaker and any(each.was_enabled for each in survey.nodes):
             yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
     if order:
         yield f"vmferry powers off {all_of(order)}"

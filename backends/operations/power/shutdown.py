@@ -22,6 +22,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.power import checks, course, edits, foresight, nodes
 from backends.operations.power.careful import OVERTAKEN, shut_down_carefully
 from backends.operations.power.course import ShutdownPlan
+from backends.operations.power.deadline.policy import is_cut_off
 from backends.operations.power.duration import estimate_duration
 from backends.operations.power.guests import plan_resume
 from backends.operations.power.journal import DOING
@@ -134,8 +135,12 @@ async def _plan_stops(
         writes += edits.stop_services(cluster, owner, until=until, starts_by_itself=by_itself)
     if obstacle := checks.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
         plan = add_obstacles(plan, [obstacle])
-        if plan.early_end is EarlyEnd.REFUSED or not plan.can_write:
-            return plan, ()
+        if (
+            plan.early_end is EarlyEnd.REFUSED
+            or obstacle.kind is Kind.NO_PACEMAKER
+            or is_cut_off(cluster)
+        ):
+            return replace(plan, can_write=False), ()
     actions = await predict_side_effects(backend, writes) if writes else ()
     blocked = foresight.list_blocked(cluster, actions, plan.obstacles)
     plan = add_obstacles(plan, (each for each in blocked if each.concerns(plan.options.depth)))
@@ -207,7 +212,7 @@ def _plan_later_steps(
     marked = marks if plan.can_write else []
     return [
         *edits.mark_nodes(cluster, marked, owner, until=until, starts_by_itself=by_itself),
-        *nodes.plan_disabling(cluster, marked),
+        *nodes.plan_disabling(cluster, marks if plan.disables_pacemaker else []),
         *chain(*nodes.plan_stop(cluster, marks)),
         *(commands.power_off_node(name, plan.options.command) for name in order),
     ]

@@ -356,7 +356,7 @@ async def test_stops_that_wait_for_each_other_add_up(backend, context, section, 
     ("facts", "kind"), [({"quorum": False}, "no-quorum"), ({"stale": SILENCE}, "no-pacemaker")]
 )
 async def test_plan_with_a_deadline_needs_no_working_cluster(backend, context, facts, kind):
-    backend.show(partial(replace, **facts))
+    backend.show(lambda now: with_node(replace(now, **facts), "bravo", **UNCLEAN))
     proposal = await propose_shutdown(context, ShutdownOptions(Depth.NODES, within_s=300))
     assert (proposal.refusal, proposal.plan.reaches) == (None, Depth.NODES)
     assert [each.kind for each in proposal.plan.obstacles] == [kind]
