@@ -199,7 +199,23 @@ class RecordSchema(Strict):
     settings: list[SettingSchema]
 
 
+class RunningGuestSchema(Strict):
+    name: str
+    node: str
+
+
+class PowerSchema(Strict):
+    state: Literal["stopping", "incomplete", "off", "starting"]
+    operation: Literal["shutdown", "start"]
+    guests: list[RunningGuestSchema]
+    resources: list[str] | None
+    unknown_nodes: list[str]
+    pacemaker_nodes: list[str]
+    silent_nodes: list[str]
+
+
 class StatusSchema(Strict):
+    power: PowerSchema | None
     records: list[RecordSchema]
     problems: list[ProblemSchema]
     schema: Literal[1]
