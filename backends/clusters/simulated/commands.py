@@ -367,7 +367,7 @@ def _systemctl(state: State, words: list[str], node: str | None) -> CommandResul
         case ["stop", "pacemaker" | "corosync" as unit]:
             host.has_corosync = unit == "pacemaker" and (host.online or host.has_corosync)
             node_faults.stop_pacemaker(state, host.name)
-        case ["enable" | "disable" as verb, "pacemaker"]:
+        case ["enable" | "disable" as verb, "pacemaker", *_]:
             host.cluster_enabled = verb == "enable"
         case ["start" | "restart", "libvirtd"]:
             node_faults.start_libvirt(state, host.name)

@@ -36,8 +36,12 @@ def list_members(cluster: Cluster) -> list[str]:
 
 
 def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
-    marks = (each for each in nodes if each.node in list_members(cluster) and each.was_enabled)
-    return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
+    members = list_members(cluster)
+    marks = [each for each in nodes if each.node in members and each.was_enabled]
+    if {*members} <= {each.node for each in nodes}:
+        return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
+    # The missing node may start Pacemaker at boot. With these votes, it would fence a late node.
+    return [commands.systemctl(each.node, "disable", *_list_enabled(each)) for each in marks]
 
 
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
@@ -65,7 +69,12 @@ def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
 
 def plan_enabling(cluster: Cluster, names: Collection[str]) -> Round:
     marks = (each for each in cluster.shutdown.nodes if each.node in names and each.was_enabled)
-    return [commands.systemctl(each.node, "enable", "pacemaker") for each in marks]
+    return [commands.systemctl(each.node, "enable", *_list_enabled(each)) for each in marks]
+
+
+def _list_enabled(mark: NodeMark) -> list[str]:
+    units = ("pacemaker", *_list_corosync(mark))
+    return [unit for unit in units if (unit, "enabled") in mark.units]
 
 
 def _list_corosync(mark: NodeMark) -> list[str]:

@@ -54,7 +54,7 @@ class NodeStart:
             raise WorkflowFailed(what, fix="check the power and the network there")
         self._leave_out(silent, "no answer")
         barred = [n for n in self._list_outside() if not at_boot.may_join(run.cluster, n, answers)]
-        self._leave_out(barred, "fenced, or taken out of the cluster on purpose")
+        self.names = [name for name in self.names if name not in barred]
         for each in nodes.plan_start(run.cluster, self._list_outside()):
             self._require_current()
             due = [command for command in each if command.node in self.names]
@@ -64,6 +64,10 @@ class NodeStart:
             raise WorkflowFailed(self._describe_timeout(missing), fix="see `vmferry status`")
         members = nodes.list_members(run.cluster)  # a remote node joins with its resource
         self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
+        # Where Pacemaker is enabled, it has started without vmferry.
+        self.names += barred
+        outside = readiness.list_outside(run.cluster, barred)
+        self._leave_out(outside, "it was not the shutdown that stopped Pacemaker there")
 
     def admit_latecomers(self) -> list[str]:
         """Let the nodes take part that were left out but have joined since, and return them."""

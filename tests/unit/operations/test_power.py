@@ -191,3 +191,14 @@ def test_service_starts_where_it_ran_unless_it_is_cloned(parent, is_placed):
     )
     write = edits.start_services(marked(cluster, ResourceMark("fs", ("bravo",))))
     assert any("bravo" in str(each) for each in write) is is_placed
+
+
+@pytest.mark.parametrize(
+    ("present", "disabled"), [(ALL, ("pacemaker",)), (ALL[1:], ("pacemaker", "corosync"))]
+)
+def test_node_that_misses_the_shutdown_gets_no_votes_before_the_start(present, disabled):
+    units = (("corosync", "enabled"), ("corosync-qdevice", "disabled"), ("pacemaker", "enabled"))
+    marks = tuple(NodeMark(name, units) for name in present)
+    assert {each.argv[2:] for each in nodes.plan_disabling(HEALTHY, marks)} == {disabled}
+    enabling = nodes.plan_enabling(marked(HEALTHY, nodes=marks), present)
+    assert {each.argv[2:] for each in enabling} == {("pacemaker", "corosync")}
