@@ -40,6 +40,7 @@ class Guests:
         self._sights: dict[str, Sight | None] = {}
         self._rules: protection.StopRules | None = None
         self._may_protect = True
+        self._has_written = False
         self._disabled_s: float | None = None
         self._sending: dict[Command, asyncio.Task[None]] = {}
         self._answered_s: dict[Command, float] = {}
@@ -123,7 +124,7 @@ class Guests:
             self._rules = await run_in_thread(protection.read_stop_rules, cib)
             end_s = min(clock.now_s + _FIRST_LOOK_S, clock.times.ask_all_s / 2)
             await clock.wait(lambda: len(self._sights) == len(self._slots), end_s)
-        is_due = self._disabled_s is None or policy.list_vms_to_disable(self.now)
+        is_due = not self._has_written or policy.list_vms_to_disable(self.now)
         if not is_due or run.cluster.stale_pacemaker() or policy.is_cut_off(run.cluster):
             return
         try:
@@ -131,8 +132,7 @@ class Guests:
         except (BadAnswer, CommandFailed, NotPermitted):
             self._may_protect = False  # The stop itself may still be accepted.
             raise
-        if self._disabled_s is None:
-            self._disabled_s = clock.now_s
+        self._has_written = True
 
     def _list_edits(self, cluster: Cluster) -> edits.Write:
         vms, owner = policy.list_vms_to_disable(self.now), self._run.life.owner
@@ -145,6 +145,9 @@ class Guests:
         return (*stops, *protection.protect_stops(cluster, enabled, self._rules, left_s))
 
     async def _send_due(self) -> None:
+        # The run on another node may have been the one to disable them.
+        if self._disabled_s is None and not policy.list_vms_to_disable(self.now):
+            self._disabled_s = self._clock.now_s
         now = self.now
         due = [each for node in now.sights for each in policy.list_due_commands(now, node)]
         if now.cluster.stale_pacemaker() is None:

@@ -102,11 +102,13 @@ class TimedShutdown:
 
     async def _stop_resources(self) -> bool:
         """Stop the storage unless a guest still needs it. Return whether all that is done."""
-        depth, steps = self._options.depth, [self._end_protection]
+        depth = self._options.depth
+        steps = []  # They write in this order, so that the storage gets the most time.
         if depth >= Depth.STORAGE and not policy.list_running(self._guests.now):
             steps.append(self._stop_storage)
         if depth >= Depth.PACEMAKER:
             steps.append(self._mark_nodes)
+        steps.append(self._end_protection)
         await asyncio.gather(*map(self._while_pacemaker_runs, steps))
         cluster = self._run.cluster
         if not cluster.shutdown:
@@ -167,14 +169,15 @@ class TimedShutdown:
 
     async def _stop_storage(self) -> None:
         run = self._run
-        await asyncio.gather(*(leave_lockspaces(run, node) for node in self._guests.now.answers))
-        await self._guests.wait()  # A start that was pending may have brought one up since.
-        if policy.list_running(self._guests.now):
-            return
         write = partial(
             edits.stop_services, owner=run.life.owner, until=self._until, starts_by_itself=True
         )
         async with run.turn:
+            empty = self._guests.now.answers
+            await self._guests.wait()  # A start that was pending may have brought one up since.
+            if policy.list_running(self._guests.now):
+                return
+            await asyncio.gather(*(leave_lockspaces(run, node) for node in empty))
             await run.during_copy(write, Stage.CHANGING)
         if active := policy.list_stopping_services(run.cluster):
             run.say(Stage.FOLLOWING, f"waiting for {some_of(active)} to stop")
