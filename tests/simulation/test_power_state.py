@@ -8,6 +8,8 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
+from backends.clusters.simulated.history import SimulatedHistory
+from backends.model.errors import ClusterStopped
 from simulation.test_power import on_site
 from support.cli.schema import StatusSchema
 
@@ -39,3 +41,14 @@ async def test_guest_is_seen_while_pacemaker_is_stopped(site):
     power = await ask_colleague(site, 3)
     assert power["state"] == "incomplete"
     assert power["guests"] == [{"name": "scratch", "node": "bravo"}]
+
+
+@on_site
+async def test_why_answers_without_the_history_while_pacemaker_is_stopped(site, monkeypatch):
+    async def fail(_):
+        raise ClusterStopped("Pacemaker is not running there")
+
+    await site.vmferry("shutdown-cluster --until pacemaker --yes")
+    monkeypatch.setattr(SimulatedHistory, "ready", fail)
+    document = json.loads((await site.vmferry("why bravo --json", 3)).output["stdout"])
+    assert document["now"]["text"] == "bravo is powered on"

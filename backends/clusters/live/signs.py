@@ -56,6 +56,8 @@ class Signs:
         self._recorded: Collection[str] | None = None
         """The operations that have records; `None` if the cluster state is not current."""
         self._is_pacemaker_silent = False
+        self._unsent: set[str] = set()
+        """The heartbeats that are due as soon as Pacemaker answers again."""
         self._last_seen: dict[str, tuple[str, float]] = {}
         """By operation, the node that had its last fresh heartbeat, and when that was read."""
 
@@ -69,6 +71,7 @@ class Signs:
             self._others = {**self._others, run: Life.ABANDONED}
             self._on_change()
         if run in POWER_RUNS and self._is_pacemaker_silent:
+            self._unsent.add(run)
             return  # These go on while Pacemaker is stopped, and must not wait for it.
         is_needed = is_running or self._recorded is None or run in self._recorded
         script = _GIVE if is_needed else _DELETE
@@ -101,6 +104,7 @@ class Signs:
             with suppress(TimeoutError):
                 async with asyncio.timeout(SIGN_EVERY_S):
                     await self._is_due.wait()
+            await self._give_unsent()
             if runs := self._wanted:
                 try:
                     self._others = await self._ask(await self._queried(), runs)
@@ -110,6 +114,13 @@ class Signs:
                 self._on_change()
             else:
                 self._is_due.clear()
+
+    async def _give_unsent(self) -> None:
+        unsent, self._unsent = self._unsent, set()
+        for run in unsent:
+            if run in self._own:
+                with suppress(VmferryError):
+                    await self.give(run, is_running=True)
 
     async def _ask(
         self, host: Host, runs: Collection[str], *, again: bool = True

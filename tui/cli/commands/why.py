@@ -11,7 +11,7 @@ from backends.analysis import placement
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import Grade
 from backends.analysis.placement import in_words
-from backends.analysis.power.state import observe_power
+from backends.analysis.power.state import is_pacemaker_silent, observe_power
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
 from backends.guest import name_at
@@ -103,6 +103,8 @@ async def _of_now(
         record = backend.record if isinstance(backend, HasHistory) else None
         reasons = await _placement(backend, subject)
         cluster = await watch_migrations(backend, backend.cluster)
+        if cluster.shutdown and is_pacemaker_silent(cluster):
+            record = None  # Its nodes are found through Pacemaker.
         health = judge_health(cluster, await look_up(backend, cluster))
         causes = health.causes(reasons.subject)
         errors = [cause for cause in causes if cause.grade is Grade.ERROR]

@@ -9,7 +9,7 @@ import pytest
 from backends.clusters.live.signs import Signs
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, StaleSource
 from backends.model.record import Life, Record
 from backends.model.shutdown import parse_shutdown
 
@@ -97,3 +97,18 @@ async def test_heartbeat_of_a_colleagues_shutdown_is_read(attrd):
     await attrd.has_answer.wait()
     following.cancel()
     assert attrd.signs.add_to(marked).power_runs == ("shutdown-cluster",)
+
+
+async def test_start_sends_its_heartbeat_as_soon_as_pacemaker_answers(attrd, tmp_path):
+    marks, calls = parse_shutdown({"web1": "nodes=alpha"}, {}), tmp_path / "calls"
+    attrd.install(f'echo "$@" >>"{calls}"')
+    attrd.signs.add_to(Cluster(shutdown=marks, stale=(StaleSource("pacemaker", None, 0, ""),)))
+    await attrd.signs.give("start-cluster", is_running=True)
+    assert not calls.exists()
+
+    attrd.has_answer.clear()
+    attrd.signs.add_to(Cluster(shutdown=marks))
+    following = asyncio.create_task(attrd.signs.follow())
+    await attrd.has_answer.wait()
+    following.cancel()
+    assert "vmferry-start-cluster --update" in calls.read_text()
