@@ -147,9 +147,6 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
 
     try:
         await send()
-        if not waits and not is_accepted:
-            with suppress(TimeoutError):  # A node that is off may neither answer nor refuse.
-                await asyncio.wait_for(find_missing(), _ASK_EVERY_S)
         if waits and await wait_for(run, find_missing, run.backend.limit_s(_OFF_WITHIN_S)):
             return f"{node} still answers after the command to power off"
     except VmferryError as error:
