@@ -55,7 +55,8 @@ class Limit(StrEnum):
     PIN = "A constraint can stay after a failure"
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
-    EMPTY_BATTERY = "A battery that fails early leaves the next boot to Pacemaker"
+    UNPREPARED_BOOT = "A shutdown that is cut short leaves the next boot to Pacemaker"
+    FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
 
 
 @dataclass(eq=False)

@@ -14,15 +14,24 @@ from pathlib import Path
 from backends.clusters.simulated import node_faults
 from backends.clusters.simulated.world import TICK_S
 from backends.model.plan import Command
+from backends.model.shutdown import SHUTDOWN
 from simulation import checkers
 from simulation.battery import Battery
-from simulation.disturbances import Moment
+from simulation.disturbances import Disturbance, Moment
 from simulation.excuses import Limit, Reason
 from simulation.operations import Operation
 from simulation.outages import OUTAGE_DISTURBANCES, OUTAGES, WAIT_S
 from simulation.processes import Operator, Process
 from simulation.trial import Case, Trial
-from simulation.witness import FENCED, STORAGE, Harm, find_dependents, get_id, is_changing
+from simulation.witness import (
+    FENCED,
+    STORAGE,
+    Harm,
+    find_dependents,
+    find_owners,
+    get_id,
+    is_changing,
+)
 
 _BOOTS_APART_S = 8.0
 """Long enough for the first two nodes to fence the third, if their Pacemaker starts at boot."""
@@ -48,7 +57,13 @@ class OutageTrial(Trial):
         self._lost = {self.roles.source} if self.outage.loses_source else set()
         self._returned_at = math.inf
         self._was_unprepared = False
-        """Whether a disturbance cut the power while Pacemaker was enabled at boot."""
+        """Whether a disturbance has kept the shutdown from disabling Pacemaker at boot."""
+        self._died: set[str] = set()
+        """The nodes that a disturbance has killed, until they boot."""
+        self._forgotten: set[str] = set()
+        """The guests without a resource that a disturbance has kept from being recorded."""
+        self._never_disabled: set[str] = set()
+        """The VMs that were still enabled when the battery failed during a shutdown."""
         self._seen_alive = self._list_alive()
         self.referee.find_standing_excuse = self._excuse_harm
 
@@ -62,6 +77,9 @@ class OutageTrial(Trial):
             await self._restore_mains()
         self.result.code = self.main.code
         self._complain(self._check_end())
+        if self._list_unreverted(self._leftovers()):
+            self._has_moments = False
+            await self._ask_check()
 
     async def _wait(self, condition: Callable[[], object], within_s: float) -> None:
         end = self.state.now + within_s
@@ -127,10 +145,14 @@ class OutageTrial(Trial):
 
     def fail_battery(self) -> None:
         self._was_unprepared |= any(host.cluster_enabled for host in self.state.hosts.values())
+        if self.battery is not None:
+            guests = self.state.guests.values()
+            self._never_disabled |= {each.id for each in guests if not each.shutdown_mark}
         self._cut_power()
 
     def _cut_power(self) -> None:
         self._note("the power is gone")
+        self._was_unprepared |= 2 * len(self._died) >= len(self.state.hosts)
         for machine in [*self._scripts]:
             self._halt(machine)
         self.world.cut_power()
@@ -156,6 +178,7 @@ class OutageTrial(Trial):
     def boot(self, node: str) -> None:
         if self._has_mains and node not in self._lost and not self.state.hosts[node].alive:
             self._note(f"{node} boots")
+            self._died.discard(node)
             self.world.boot(node)
             self._launch(node, self._run_unit(node))
 
@@ -172,9 +195,11 @@ class OutageTrial(Trial):
             return Reason.CONSENT if self.battery and self.battery.permits(harm) else None
         if harm.victim in self._seen_alive:
             return None
+        if harm.victim in self._died:
+            return Reason.UNPREVENTABLE
         if self.state.now >= self._returned_at + WAIT_S:
             return Reason.CONSENT  # `--wait` says when to go on without a node.
-        return Limit.EMPTY_BATTERY if self._was_unprepared else None
+        return Limit.UNPREPARED_BOOT if self._was_unprepared else None
 
     def _check_end(self) -> Iterator[str]:
         """Check that the same VMs run, except those that Pacemaker was told to leave alone."""
@@ -184,8 +209,8 @@ class OutageTrial(Trial):
                 left_alone |= {vm, *find_dependents(state, vm)}
         for vm in sorted(state.all_guests.keys() - left_alone):
             has_run, runs = self.outset.boots[vm] is not None, self.witness.boots[vm] is not None
-            if not runs and vm in state.unmanaged and self._was_unprepared:
-                self.ledger.accept(Limit.EMPTY_BATTERY, f"{vm} does not run")
+            if not runs and vm in self._forgotten:
+                self.ledger.accept(Limit.FORGOTTEN_GUEST, f"{vm} does not run")
             elif runs != has_run:
                 yield f"{vm} {'runs' if runs else 'does not run'} after the power has returned"
         for node in self._list_alive():
@@ -193,12 +218,29 @@ class OutageTrial(Trial):
                 yield f"Pacemaker stays disabled on {node}"
         if left_alone or self._lost:
             return  # Their marks stay for a later start.
-        if left := self._leftovers():
+        left = self._leftovers()
+        if self._list_unreverted(left):
+            self.ledger.accept(Limit.UNPREPARED_BOOT, "temporary settings are left")
+        if left := left - self._list_unreverted(left):
             yield f"the start has left {', '.join(sorted({*map(get_id, left)}))}"
         if not self._have_scripts_ended():
             yield "the start did not come to an end"
 
+    def _list_unreverted(self, left: set[str]) -> set[str]:
+        return {each for each in left if find_owners(self.state, [each]) & self._never_disabled}
+
     # What differs from other trials
+
+    def _strike(self, name: str, disturbance: Disturbance) -> None:
+        alive = {*self._list_alive()}
+        super()._strike(name, disturbance)
+        lost = alive - {*self._list_alive()}
+        if name != "battery-fails":
+            self._died |= lost
+        for vm in self.state.unmanaged:
+            host = self.state.hosts[self.outset.state.unmanaged[vm].host]
+            if SHUTDOWN not in host.attributes and (name == "killed" or host.name in lost):
+                self._forgotten.add(vm)
 
     def _look(self) -> None:
         super()._look()

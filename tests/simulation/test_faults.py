@@ -10,14 +10,17 @@ import pytest
 from backends.analysis.constraints import clearing_all
 from backends.clusters.simulated import node_faults
 from backends.model import commands
+from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.change.run import _prove
 from backends.operations.core.safeguards import forecast_migrations
 from backends.operations.core.steps import Stage
 from backends.operations.power.obstacles import survey_nodes
+from backends.operations.power.timetable import make_timetable
 from backends.operations.rescue.jobs import abort_job
 from backends.operations.rescue.run import make_intent
-from simulation.trial import Case, run
+from simulation.search import run
+from simulation.trial import Case
 from simulation.witness import BLIND_S
 
 
@@ -278,3 +281,88 @@ def test_a_fault_is_found_in_its_case(fault: str, monkeypatch: pytest.MonkeyPatc
         monkeypatch.setattr(f"backends.{name}", replacement)
     faulty = run(Case.parse(case))
     assert complaint in "\n".join(faulty.complaints), "\n".join(faulty.trace)
+
+
+async def _refuse(*_) -> None:
+    raise Refused("not today")
+
+
+def _force_early(within_s):
+    times = make_timetable(within_s)
+    return replace(times, force_s=times.force_s - 5)
+
+
+_DEADLINE = "operations.power.deadline"
+FAULTS_IN_A_POWER_CUT = {
+    "the shutdown refuses": (
+        {f"{_DEADLINE}.run.TimedShutdown.carry_out": _refuse},
+        "0 within",
+        ["refused", "web1 still ran at the deadline", "alpha was still on at the deadline"],
+    ),
+    "a guest is forced before its time": (
+        {f"{_DEADLINE}.clock.make_timetable": _force_early},
+        "0 within",
+        ["web2 was ended without a shutdown"],
+    ),
+    "a forced guest is not named": (
+        {f"{_DEADLINE}.outcome.Outcome.__str__": lambda _: "all guests have stopped"},
+        "0 within",
+        ["does not say that web2 was forced off"],
+    ),
+    "a paused guest is not resumed, and a slow one keeps its stop timeout": (
+        {
+            f"{_DEADLINE}.policy._RESUMABLE": (),
+            f"{_DEADLINE}.protection.protect_stops": lambda *_: (),
+        },
+        "0 within",
+        ["db was ended without a shutdown", "app1 was ended without a shutdown"],
+    ),
+    "the shutdown sees no guests": (
+        {f"{_DEADLINE}.sights.list_guests": lambda _: ()},
+        "0 within-obstacles",
+        ["scratch ran without its storage"],
+    ),
+    "a node is powered off by force while Pacemaker runs": (
+        {
+            f"{_DEADLINE}.run.TimedShutdown._stop_pacemaker": _nothing,
+            f"{_DEADLINE}.run.power_off_node": lambda node, _: commands.systemctl(
+                node, "poweroff", "--force"
+            ),
+        },
+        "0 within",
+        ["alpha was fenced"],
+    ),
+    "Pacemaker starts at boot": (
+        {"operations.power.nodes.plan_disabling": lambda *_: []},
+        "0 at-boot",
+        ["bravo was fenced"],
+    ),
+    "the start does not wait for the last node": (
+        {"operations.power.at_boot.is_past_waiting": lambda _: True},
+        "0 at-boot",
+        ["bravo was fenced"],
+    ),
+    "the VMs start before their storage": (
+        {
+            "operations.power.start_run._Start._start_services": _nothing,
+        },
+        "0 at-boot",
+        ["web1 ran without its storage"],
+    ),
+    "the start leaves the VMs to an operator": (
+        {"operations.power.at_boot.has_automatic_resources": lambda _: False},
+        "0 at-boot",
+        ["web1 does not run after the power has returned"],
+    ),
+}
+"""test_outages.py runs these cases without the faults."""
+
+
+@pytest.mark.parametrize("fault", FAULTS_IN_A_POWER_CUT)
+def test_a_fault_is_found_in_a_power_cut(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    replacements, case, complaints = FAULTS_IN_A_POWER_CUT[fault]
+    for name, replacement in replacements.items():
+        monkeypatch.setattr(f"backends.{name}", replacement)
+    result = run(Case.parse(case))
+    for complaint in complaints:
+        assert complaint in "\n".join(result.complaints), "\n".join(result.trace)
