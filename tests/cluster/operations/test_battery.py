@@ -13,7 +13,7 @@ from backends.model.replace import replace
 from lab import VM, power
 from lab.cib import domain_xml
 from lab.network import address
-from support.engine.battery import SHUTDOWN_S, Ups, behind_ups
+from support.engine.battery import FAILED, SHUTDOWN_S, Ups, behind_ups
 from support.engine.guest_witness import list_qemus
 from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
@@ -141,7 +141,10 @@ def test_old_marks_and_a_node_that_missed_the_shutdown_start_no_retired_vm() -> 
         retired = ups.lab.guest("db1")
 
         ups.run_down()
-        ups.restore_power()
+        # If bravo gave it quorum, alpha would act on its old CIB and fence charlie.
+        ups.restore_power("alpha", "bravo")
+        wait_for_output(ups, "alpha", "timeout 10 crmadmin --status alpha", "S_IDLE")
+        ups.restore_power("charlie")
         ups.assert_guests_are_back()
         assert ups.lab.guest("db1") == retired
         assert not power.list_fenced(ups.lab)
@@ -179,6 +182,16 @@ def test_isolated_node_that_cannot_be_fenced_shuts_down_its_own_guest() -> None:
 
 
 @pytest.mark.variant
+def test_two_nodes_come_back_without_fencing_each_other() -> None:
+    with behind_ups((WEB, DB), nodes=2) as ups:
+        ups.remember()
+
+        ups.run_down()
+        ups.restore_power()
+        ups.assert_all_is_back()
+
+
+@pytest.mark.variant
 def test_mains_fail_again_while_the_start_waits_and_while_it_starts_vms() -> None:
     with behind_ups(VMS) as ups:
         ups.remember()
@@ -207,9 +220,12 @@ def test_node_that_does_not_return_is_fenced_before_any_vm_starts_and_rejoins_la
         ups.remember()
         ups.run_down()
 
-        ups.restore_power("alpha", "bravo", options=["--wait=30s"])
-        ups.lab.wait(lambda: list_qemus(ups.lab), PATIENCE_S, "the first guest starts")
-        assert "charlie" in power.list_fenced(ups.lab)
+        ups.lab.break_fencing()
+        ups.restore_power("alpha", "bravo", options=["--wait=20s"])
+        ups.lab.wait(lambda: FAILED in ups.logs[-1].read_text(), PATIENCE_S, "the start gives up")
+        assert not list_qemus(ups.lab)
+
+        ups.lab.mend_fencing()
         ups.assert_guests_are_back(moved=["app1"])
 
         ups.restore_power("charlie")

@@ -20,9 +20,10 @@ BATTERY_S = 90
 SHUTDOWN_S = 4
 """What a guest needs. One that is off at once would hide a node that powers off too early."""
 STARTED = "the unit has succeeded"
+FAILED = "the unit has failed"
 UNIT = f"""
 echo $$ >/run/start-unit.pid
-until "$@"; do echo "the unit has failed with $?"; sleep 10; done
+until "$@"; do echo "{FAILED} with $?"; sleep 10; done
 rm /run/start-unit.pid
 echo {STARTED}
 """
