@@ -17,6 +17,8 @@ DOMAINS = Probe("running domains", "virsh -q -c qemu:///system list --name", lim
 PROCESSES = Probe("running guests", "ps -e -ww -o pid= -o args=", limit_s=4)
 
 _XEN = re.compile(r"^(\S*/)?o?xenstored(\s|$)")
+_RUNS_GUEST = re.compile(r"^\S*(qemu|kvm|libvirt_lxc)|guest=")
+"""Other programs have an option `-name` or `--name` too, such as find and virsh."""
 _GUEST = re.compile(r"(?:guest=|-name (?!guest=))((?:,,|[^,])+?)(?=,(?!,)| -|\s*$)")
 
 
@@ -77,5 +79,6 @@ def list_guests(facts: Facts) -> frozenset[str] | None:
     is_complete = output.ok and not processes.get("1", "[").startswith("[")
     if not is_complete or any(map(_XEN.search, processes.values())):
         return None
-    names = (name for line in processes.values() for name in _GUEST.findall(line))
+    emulators = filter(_RUNS_GUEST.search, processes.values())
+    names = (name for line in emulators for name in _GUEST.findall(line))
     return frozenset(name.replace(",,", ",") for name in names)

@@ -101,7 +101,7 @@ def test_guests_shut_down_in_maintenance_mode_and_wait_for_the_operator() -> Non
         ups.sh("alpha", "crm_attribute -n maintenance-mode -v true")
 
         ups.run_down()
-        ups.restore_power()
+        ups.restore_power(may_fail=True)
         ups.wait_for_units()
         ups.lab.wait_online()
         assert not list_qemus(ups.lab)
@@ -119,7 +119,7 @@ def test_one_hook_on_a_node_without_pacemaker_shuts_down_all_and_an_unmanaged_vm
         ups.lab.stop_pacemaker("alpha")
 
         ups.run_down(hooks=["alpha"])
-        ups.restore_power()
+        ups.restore_power(may_fail=True)
         ups.wait_for_units()
         assert list_qemus(ups.lab) == [("app1", "charlie")]
 
@@ -221,7 +221,7 @@ def test_node_that_does_not_return_is_fenced_before_any_vm_starts_and_rejoins_la
         ups.run_down()
 
         ups.lab.break_fencing()
-        ups.restore_power("alpha", "bravo", options=["--wait=20s"])
+        ups.restore_power("alpha", "bravo", options=["--wait=20s"], may_fail=True)
         ups.lab.wait(lambda: FAILED in ups.logs[-1].read_text(), PATIENCE_S, "the start gives up")
         assert not list_qemus(ups.lab)
 

@@ -69,6 +69,7 @@ class Ups:
         self.lab = lab
         self.logs: list[Path] = []
         self._units: dict[str, Path] = {}
+        self._excused: set[Path] = set()
         self._crashed: set[tuple[str, bytes]] = set()
         self._qemus: list[tuple[str, str]] = []
         self._configuration: list[str] = []
@@ -119,13 +120,17 @@ class Ups:
         self._crashed |= boots
         return sorted(guest for guest, _ in boots)
 
-    def restore_power(self, *nodes: str, options: Sequence[str] = ()) -> None:
-        """Boot these nodes or all, each with its start unit."""
+    def restore_power(
+        self, *nodes: str, options: Sequence[str] = (), may_fail: bool = False
+    ) -> None:
+        """Boot these nodes or all. `may_fail`: whether their start units may need a restart."""
 
         def boot(node: str) -> None:
             power.boot(self.lab, node)
             words = ("start-cluster", "--at-boot", "--yes", *options)
             self._units[node] = self._spawn(node, UNIT, words)
+            if may_fail:
+                self._excused.add(self._units[node])
 
         with ThreadPoolExecutor(len(self.lab.nodes)) as pool:
             list(pool.map(boot, nodes or self.lab.nodes))
@@ -135,6 +140,8 @@ class Ups:
             return all(STARTED in log.read_text() for log in self._units.values())
 
         self.lab.wait(have_succeeded, PATIENCE_S, "all start units have succeeded")
+        for log in set(self._units.values()) - self._excused:
+            assert FAILED not in log.read_text(), f"{log.stem} needed a restart"
 
     def assert_guests_are_back(self, *, moved: Collection[str] = ()) -> None:
         """Assert that the remembered guests run once each, and in place unless `moved`."""
@@ -160,7 +167,8 @@ class Ups:
         changed = set(configuration(lab)) ^ set(self._configuration)
         assert not changed, f"the configuration has changed: {changed}"
         for node in lab.nodes:
-            assert "pacemaker" in power.list_enabled(lab, node), f"not enabled on {node}"
+            enabled = power.list_enabled(lab, node)
+            assert enabled == list(power.CLUSTER_UNITS), f"only {enabled} enabled on {node}"
 
     def _list_unfinished_boots(self) -> set[tuple[str, bytes]]:
         boots = read_boots(self.lab)

@@ -36,6 +36,11 @@ FENCING = Fencing("alpha", "reboot", "success")
     [
         (ProbeResult(0, INIT), set()),
         (ProbeResult(0, f"{INIT}9 qemu -name guest=web1,debug"), {"web1"}),
+        (ProbeResult(0, f"{INIT}9 /opt/emulator -name guest=web1,debug"), {"web1"}),
+        (ProbeResult(0, f"{INIT}9 /usr/bin/kvm -name web1 -S"), {"web1"}),
+        (ProbeResult(0, f"{INIT}9 /usr/libexec/libvirt_lxc --name web1 --console 2"), {"web1"}),
+        (ProbeResult(0, f"{INIT}9 virsh -c qemu:///system list --name --state-paused"), set()),
+        (ProbeResult(0, f"{INIT}9 find /etc -name web1"), set()),
         (ProbeResult(1, INIT), None),
         (ProbeResult(0, "7 sh"), None),
         (ProbeResult(0, "1 [systemd]"), None),
