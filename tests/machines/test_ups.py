@@ -2,6 +2,8 @@
 
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
@@ -47,6 +49,8 @@ def install(rack, node):
     call(*scp, cache.key("operator"), f"{node.name}:.ssh/id_ed25519")
     node.run(f"echo 'alpha,bravo {cache.public('host-alpha')}' >.ssh/known_hosts")
     node.run("dpkg --install vmferry.deb")
+    node.run(ENABLE_CLUSTER)
+    node.run(SERVE_UPS if node is rack.alpha else WATCH_UPS)
 
 
 def follow_guide(node):
@@ -58,13 +62,9 @@ def follow_guide(node):
 def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
     with start("gfs2") as rack:
         nodes = rack.machines.values()
-        rack.alpha.run(SERVE_UPS)
-        rack.bravo.run(WATCH_UPS)
-        for node in nodes:
-            node.run(ENABLE_CLUSTER)
-            install(rack, node)
-        for node in nodes:
-            follow_guide(node)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(partial(install, rack), nodes))
+            list(pool.map(follow_guide, nodes))
         rack.alpha.wait_until("[ $(upsc -c rack@alpha | wc -l) = 2 ]")
 
         rack.alpha.run(FAIL_MAINS)
@@ -82,7 +82,7 @@ def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
             for node in nodes:
                 print(node.name, node.run(LOG, check=False), flush=True)
 
-        assert "UPS driver controller" in last_words, "NUT did not ask for the outlets to cycle"
+        assert "Commanding UPSes" in last_words, "NUT did not ask for the outlets to cycle"
         assert [node.run("virsh list --name").split() for node in nodes] == [["web"], []]
         console = rack.alpha.run(f"cat {CONSOLE}")
         assert "DISK lost" not in console
