@@ -20,8 +20,8 @@ pytestmark = pytest.mark.root
 
 GUIDE = (ROOT / "docs/guides/power-cut.md").read_text()
 ENABLE_CLUSTER = """SYSTEMCTL_SKIP_SYSV=1 systemctl enable corosync pacemaker
-ln -s ../init.d/pacemaker /etc/rc2.d/S01pacemaker"""
-"""Debian's `systemctl disable` needs such a link, and the image has removed them."""
+for unit in corosync pacemaker; do ln -s ../init.d/$unit /etc/rc2.d/S01$unit; done"""
+"""Debian's `systemctl disable` needs such links, and the image has removed them."""
 SERVE_UPS = r"""cd /etc/nut
 echo MODE=netserver >nut.conf
 echo 'ups.status: OL' >rack.dev

@@ -15,6 +15,11 @@ from backends.pacemaker import acls
 from backends.writer import CommandResult, Writer
 
 WRITE_TIMEOUT_S = 30.0
+_ENABLING = (("systemctl", "enable"), ("systemctl", "disable"))
+_ENABLING_TIMEOUT_S = 180.0
+"""Unlike a start or a stop, these begin all over again if they are repeated."""
+_WITHOUT_SYSV = ("env", "SYSTEMCTL_SKIP_SYSV=1")
+"""Debian would also change the links of unused init scripts, and reload systemd twice for each."""
 
 _INSUFFICIENT_PRIVILEGES = 4
 _OLD = 103
@@ -34,7 +39,12 @@ class LiveWriter(Writer):
         argv, stdin = command.argv, command.stdin.encode()
         if is_patch(command) and len(argv[-1]) > _LONGEST_ARGUMENT:
             argv, stdin = (*argv[:-2], "--xml-pipe"), argv[-1].encode()
-        answer = await host.run(argv, stdin=stdin, timeout_s=WRITE_TIMEOUT_S, writes=True)
+        timeout_s = WRITE_TIMEOUT_S
+        if argv[:2] in _ENABLING:
+            timeout_s = _ENABLING_TIMEOUT_S
+            if not host.uses_sudo:  # sudoers may allow systemctl, but not env.
+                argv = (*_WITHOUT_SYSV, *argv)
+        answer = await host.run(argv, stdin=stdin, timeout_s=timeout_s, writes=True)
         self._pacemaker_watcher.look()
         if answer.exit_status == 0:
             return answer

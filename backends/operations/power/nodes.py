@@ -24,7 +24,7 @@ from backends.operations.core.steps import Stage
 from backends.operations.reboot.boot_id import boot_id, boot_ids
 
 Round = list[Command]
-"""Commands that are sent at the same time, each to another node."""
+"""Commands that are sent at the same time."""
 _UNITS_WITHIN_S = 600.0
 _OFF_WITHIN_S = 120.0
 """Short, because the last node waits for the others, perhaps on battery."""
@@ -41,7 +41,12 @@ def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
     if {*members} <= {each.node for each in nodes}:
         return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
     # The missing node may start Pacemaker at boot. With these votes, it would fence a late node.
-    return [commands.systemctl(each.node, "disable", *_list_enabled(each)) for each in marks]
+    # Each unit has its own command, because systemctl disables none if it fails for one.
+    return [
+        commands.systemctl(each.node, "disable", unit)
+        for each in marks
+        for unit in _list_enabled(each)
+    ]
 
 
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
@@ -94,7 +99,8 @@ async def try_round(run: Run, due: Round) -> list[str]:
     errors = await asyncio.gather(*(_send_until_answered(run, each) for each in due))
     for error in filter(None, errors):
         run.say(Stage.CHANGING, f"continuing after an error ({error.text})")
-    return [each.node for each, error in zip(due, errors, strict=True) if error and each.node]
+    failed = (each.node for each, error in zip(due, errors, strict=True) if error and each.node)
+    return list(dict.fromkeys(failed))
 
 
 async def _send_until_answered(run: Run, command: Command) -> VmferryError | None:

@@ -9,6 +9,7 @@ from backends.model.replace import replace
 from backends.operations.power.deadline.policy import (
     Situation,
     list_due_commands,
+    list_empty_nodes,
     list_running,
     list_vms_to_disable,
 )
@@ -64,3 +65,11 @@ def test_minority_shuts_its_guest_down_without_a_write():
     lost = replace(NODES[1], state=NodeState.UNCLEAN, unclean=True)
     now = replace(now, cluster=replace(now.cluster, quorum=False, nodes=(NODES[0], lost)))
     assert (list_vms_to_disable(now), list_verbs(now)) == ([], [("alpha", "shutdown")])
+
+
+def test_empty_member_that_has_missed_a_question_still_takes_part():
+    now = situation(Sight({"db": "running"}), Sight(is_silent=True))
+    assert list_empty_nodes(now) == ["bravo"]
+    lost = replace(NODES[1], state=NodeState.OFFLINE)
+    now = replace(now, cluster=replace(now.cluster, nodes=(NODES[0], lost)))
+    assert list_empty_nodes(now) == []

@@ -199,6 +199,7 @@ def test_service_starts_where_it_ran_unless_it_is_cloned(parent, is_placed):
 def test_node_that_misses_the_shutdown_gets_no_votes_before_the_start(present, disabled):
     units = (("corosync", "enabled"), ("corosync-qdevice", "disabled"), ("pacemaker", "enabled"))
     marks = tuple(NodeMark(name, units) for name in present)
-    assert {each.argv[2:] for each in nodes.plan_disabling(HEALTHY, marks)} == {disabled}
+    sent = {each.argv[2:] for each in nodes.plan_disabling(HEALTHY, marks)}
+    assert sent == {(unit,) for unit in disabled}
     enabling = nodes.plan_enabling(marked(HEALTHY, nodes=marks), present)
     assert {each.argv[2:] for each in enabling} == {("pacemaker", "corosync")}

@@ -24,10 +24,12 @@ from backends.operations.power.deadline.clock import TICK_S, Clock, attempt
 from backends.operations.power.deadline.sights import RUNNING, Sight, list_destroyed, look_at
 
 _LOOK_EVERY_S = 1.5
+_LONGEST_REST_S = 15.0
 _FIRST_LOOK_S = 3.0
 """How long the first write waits to learn where libvirt is down."""
 _REPEAT_AFTER_S = 5.0
 """A guest that is still booting misses the press of its power button."""
+_HAS_ENDED = "failed to get domain"
 _AT_ONCE = 4
 """Commands for one node. By default, sshd allows ten sessions on a connection."""
 
@@ -101,7 +103,7 @@ class Guests:
             self._run.say(Stage.CHANGING, f"continuing after an error ({failure})", is_note=True)
 
     async def _look(self, node: str) -> None:
-        before = self._sights.get(node)
+        before, began_s = self._sights.get(node), self._clock.now_s
         sight = await look_at(self._run.backend, node)
         if sight is None:
             self._sights[node] = before and replace(before, is_silent=True)
@@ -114,6 +116,9 @@ class Guests:
             # The resource agent, or the run on another node, may have cut the power.
             self.forced.update(await list_destroyed(self._run.backend, node, ended))
         self._sights[node] = sight
+        if not sight.domains and not any(vm.nodes for vm in self._run.cluster.vms):
+            # The runs of all nodes ask it. If it is slow, it needs its time to stop the storage.
+            await asyncio.sleep(min(2 * (self._clock.now_s - began_s), _LONGEST_REST_S))
 
     async def _disable(self) -> None:
         """Disable the VMs, and again if a start that is still running enables some."""
@@ -173,7 +178,7 @@ class Guests:
         if meaning.verb is Verb.POWER_OFF and not failure and self.homes[meaning.name] == node:
             self.forced.add(meaning.name)
         # One failure mostly means that the guest has just ended, or that another run was faster.
-        if command in self._failed:
+        if command in self._failed and _HAS_ENDED not in (failure or ""):
             self._report(failure)
         elif failure:
             self._failed.add(command)

@@ -171,6 +171,20 @@ def list_due_probes(now: Situation) -> Iterator[Command]:
                 yield commands.reprobe(vm.id, node)
 
 
+def list_empty_nodes(now: Situation) -> list[str]:
+    """Return the nodes that are up, and have said that no guest runs on them."""
+    empty = []
+    for name, sight in now.sights.items():
+        if sight is None or sight.domains:
+            continue
+        node = now.cluster.node(name)
+        # A busy member may miss one question. It must not miss the rest of the shutdown for that.
+        is_member = node is not None and node.state not in LOST
+        if is_member or not sight.is_silent:
+            empty.append(name)
+    return empty
+
+
 def list_doubtful_nodes(now: Situation) -> list[str]:
     """Return the silent nodes on which guests may still run."""
     return [name for name in list_hosts(now.cluster) if _is_doubtful(now, name)]

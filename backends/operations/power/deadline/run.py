@@ -173,10 +173,10 @@ class TimedShutdown:
             edits.stop_services, owner=run.life.owner, until=self._until, starts_by_itself=True
         )
         async with run.turn:
-            empty = self._guests.now.answers
             await self._guests.wait()  # A start that was pending may have brought one up since.
             if policy.list_running(self._guests.now):
                 return
+            empty = policy.list_empty_nodes(self._guests.now)
             await asyncio.gather(*(leave_lockspaces(run, node) for node in empty))
             await run.during_copy(write, Stage.CHANGING)
         if active := policy.list_stopping_services(run.cluster):
@@ -186,7 +186,7 @@ class TimedShutdown:
     async def _mark_nodes(self) -> None:
         """Remember the services of the empty nodes, and then disable Pacemaker at their boot."""
         run = self._run
-        empty = [node for node, sight in self._guests.now.answers.items() if not sight.domains]
+        empty = policy.list_empty_nodes(self._guests.now)
         await self._clock.wait(lambda: self._units.keys() >= {*empty}, self._clock.times.force_s)
         found = [self._describe_node(node) for node in empty if node in self._units]
 
@@ -215,7 +215,8 @@ class TimedShutdown:
 
     async def _stop_pacemaker(self) -> bool:
         """Return whether Pacemaker has stopped on all nodes that answer."""
-        answering = self._guests.now.answers
+        now = self._guests.now
+        answering = sorted({*now.answers, *policy.list_empty_nodes(now)})
         if self._outcome.still_running or not answering:
             return False  # Pacemaker would take the storage with it.
         marks = [*map(self._describe_node, answering)]
