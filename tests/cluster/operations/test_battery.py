@@ -13,9 +13,9 @@ from backends.model.replace import replace
 from lab import VM, power
 from lab.cib import domain_xml
 from lab.network import address
+from lab.program import ON_NODE
 from support.engine.battery import FAILED, SHUTDOWN_S, Ups, behind_ups
 from support.engine.guest_witness import list_qemus
-from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.lab
@@ -107,7 +107,7 @@ def test_guests_shut_down_in_maintenance_mode_and_wait_for_the_operator() -> Non
         assert not list_qemus(ups.lab)
 
         ups.sh("alpha", "crm_attribute -n maintenance-mode --delete")
-        ups.lab.run("alpha", PROGRAM, "start-cluster", "--yes")
+        ups.lab.run("alpha", ON_NODE, "start-cluster", "--yes")
         ups.assert_all_is_back()
 
 
@@ -130,7 +130,7 @@ def test_one_hook_on_a_node_without_pacemaker_shuts_down_all_and_an_unmanaged_vm
 @pytest.mark.variant
 def test_old_marks_and_a_node_that_missed_the_shutdown_start_no_retired_vm() -> None:
     with behind_ups((make_vm("web1", "bravo"), DB, APP)) as ups:
-        ups.lab.run("alpha", PROGRAM, "shutdown-cluster", "--until=guests", "--yes")
+        ups.lab.run("alpha", ON_NODE, "shutdown-cluster", "--until=guests", "--yes")
         for vm in VMS:
             set_meta(ups, vm.name, "target-role", "Started")
         ups.lab.wait_guests()

@@ -10,11 +10,11 @@ import pytest
 
 from lab import Lab
 from lab.power import boot_without_cluster, with_systemctl
+from lab.program import ON_NODE, install_program
 from support.engine.acting import modify
 from support.engine.aftermath import configuration
 from support.engine.interrupted_command import CommandLine
 from support.engine.operator import DONE, Operator
-from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
 
 SHUT_DOWN = ("shutdown-cluster", "--until=nodes", "--yes")
@@ -91,10 +91,12 @@ def test_killed_shutdown_is_repeated_and_a_colleagues_start_waits_for_a_late_nod
 @pytest.mark.variant
 def test_shutdown_and_start_work_on_a_node(settled_lab: Lab) -> None:
     lab = settled_lab
+    for member in lab.members.values():
+        install_program(member.root)
     with comes_back_as_it_was(lab):
-        said = lab.run("alpha", "sh", "-c", '"$@" 2>&1', "sh", PROGRAM, *SHUT_DOWN, check=False)
+        said = lab.run("alpha", "sh", "-c", '"$@" 2>&1', "sh", ON_NODE, *SHUT_DOWN, check=False)
         assert "vmferry ends with alpha" in said, said
         wait_until_off(lab)
         for node in lab.nodes:
             boot_without_cluster(lab, node)
-        lab.run("bravo", PROGRAM, *START)
+        lab.run("bravo", ON_NODE, *START)

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab import VM, Lab, power
+from lab.program import ON_NODE, install_program
 from lab.system import spawn
 from support.engine.aftermath import configuration
 from support.engine.guest_witness import list_qemus, list_started_twice, read_boots
-from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
 
 BATTERY_S = 90
@@ -50,6 +50,7 @@ def behind_ups(vms: Sequence[VM], stacks: Sequence[str] = (), nodes: int = 3) ->
     with Lab.up(nodes, f"ups-{pid}", owner=pid, fleet=vms, stacks=stacks) as lab:
         power.install_systemctl(lab)
         for node in lab.nodes:
+            install_program(lab.members[node].root)
             lab.run(node, "systemctl", "enable", *power.CLUSTER_UNITS)
             # The first such call is so slow that it looks like a hang.
             lab.run(node, "virsh", "version; domstats")
@@ -182,5 +183,5 @@ class Ups:
         log = self.lab.base / f"{words[0]}-on-{node}-{len(self.logs)}.log"
         self.logs.append(log)
         shell = ("setsid", "bash", "-c", WITH_TIMES + script, "bash")
-        spawn(*self.lab.members[node].command(*shell, PROGRAM, *words), log=log)
+        spawn(*self.lab.members[node].command(*shell, ON_NODE, *words), log=log)
         return log
