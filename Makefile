@@ -51,7 +51,7 @@ help:
 	@echo 'make bench        benchmarks: ratios against something run beside it (root);'
 	@echo '                  RELEASE=; BENCH="--only standby"'
 	@echo 'make screenshots  draw the pictures of the documentation again'
-	@echo 'make man          write the man page again, from the texts of the help'
+	@echo 'make man          generate the man page and docs/reference/ from the code'
 	@echo 'make dist         the wheel, a self-contained archive, a .deb and an .rpm, in dist/'
 	@echo 'make pythons      an environment for each Python that is installed: .venv-3.12, …'
 	@echo 'make update       move the locked versions to the newest, for all of them'
@@ -164,6 +164,7 @@ screenshots: $(STAMP)
 
 man: $(STAMP)
 	$(BIN)/python -m tui.cli.man_page >docs/vmferry.1
+	PYTHONPATH=tests $(BIN)/python -m support.reference
 
 dist: $(STAMP)
 	$(BIN)/python packaging/make.py

@@ -1,0 +1,1 @@
+"""The pages of docs/reference, which `make man` generates from the code."""
