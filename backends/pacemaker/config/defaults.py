@@ -1,7 +1,7 @@
 """The cluster options of Pacemaker, with their defaults and what they mean. Pure.
 
 A test compares the defaults with the metadata of the releases. What vmferry does with each option
-is in docs/options.md.
+is in docs/development/options.md.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from support.paths import ROOT
 
-PAGE = ROOT / "docs/options.md"
+PAGE = ROOT / "docs/development/options.md"
 TRIED = ROOT / "tests/support/options/tried.toml"
 
 KINDS = {

@@ -23,7 +23,7 @@ def assert_complete(samples: dict[str, bytes]) -> None:
     listed = {(row.kind, row.name) for row in table.rows()}
     wanted = {(kind, name) for kind, names in known(samples).items() for name in names}
     missing = sorted(wanted - listed)
-    assert not missing, f"docs/options.md has no row for: {missing}"
+    assert not missing, f"docs/development/options.md has no row for: {missing}"
 
 
 @pytest.mark.parametrize("release", releases.RELEASES)

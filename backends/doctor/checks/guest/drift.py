@@ -1,4 +1,4 @@
-"""Compares each running guest with its config file, and with libvirt's definition.
+"""Whether each running guest matches its config file, and libvirt's definition.
 
 VirtualDomain starts a guest from the file, and discards libvirt's definition. With
 `save_config_on_stop`, it overwrites the file with `dumpxml --inactive` at each monitor, migration

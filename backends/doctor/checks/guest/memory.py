@@ -1,4 +1,4 @@
-"""Whether each VM fits into the memory of the other nodes, and all VMs of a node if it is lost."""
+"""Whether the other nodes have memory and huge pages for each VM, and for all of a lost node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks whether a running guest could be started again from its config file.
+"""Whether a running guest could be started again from its config file.
 
 Other checks judge what the guest uses now. An edit of the file shows only at the next start, when
 the guest has already been stopped.

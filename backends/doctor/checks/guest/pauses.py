@@ -1,4 +1,4 @@
-"""Finds guests that are paused until somebody acts."""
+"""Whether a guest is paused until somebody acts."""
 
 from __future__ import annotations
 

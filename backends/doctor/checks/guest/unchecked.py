@@ -1,4 +1,4 @@
-"""Reports the elements of a guest that no other check judges, so that they never count as fine."""
+"""Which elements of a guest's XML no other check judges. They never count as fine."""
 
 from __future__ import annotations
 

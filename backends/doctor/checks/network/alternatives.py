@@ -1,4 +1,4 @@
-"""A transport that is seen to work, for VMs that name none that libvirt can use.
+"""Which transport works for the VMs that name none that libvirt can use.
 
 A transport that a VM names is its operator's choice: if it fails, it has to be repaired.
 """

@@ -1,4 +1,4 @@
-"""Checks of the whole cluster: quorum, migration-limit, shutdown-lock, maintenance."""
+"""The cluster's quorum, migration-limit, shutdown-lock and maintenance mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks of each VM's resource: agent, meta attributes, transport and utilization."""
+"""Each VM's agent, meta attributes such as allow-migrate, transport and utilization."""
 
 from __future__ import annotations
 

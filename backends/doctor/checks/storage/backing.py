@@ -1,4 +1,4 @@
-"""Storage: a backing file may be a copy on each node, but has to have the same content.
+"""Storage: copies of a backing file on the nodes must be identical. Only their sizes are compared.
 
 QEMU opens whatever has its name. Images are too large to be read, so their sizes are compared.
 """

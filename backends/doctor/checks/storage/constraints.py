@@ -1,4 +1,4 @@
-"""Storage: Pacemaker must know what each VM stands on, and no forgotten constraint may hold it."""
+"""Storage: each VM needs orders and colocations with its storage, and no forgotten ban on that."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Storage: whether it serves I/O now, and whether it depends on a single node."""
+"""Storage: whether the storage serves I/O now, and whether it depends on a single node."""
 
 from __future__ import annotations
 
