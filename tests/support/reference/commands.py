@@ -61,6 +61,9 @@ def _describe_command(context, shared):
         yield _format_options(special)
     if names := [f"`{name}`" for name, text in options if (name, text) in shared]:
         yield f"[Shared options](#shared-options): {' '.join(names)}"
+    for title, rows in command.sections(context).items():
+        if title not in ("Options", *command.common_sections):
+            yield _format_options(rows, title)
     if command.examples:
         yield format_code(f"# {what}\n{line}" for line, what in command.examples.items())
 
