@@ -1,6 +1,6 @@
 """Storage: copies of a backing file on the nodes must be identical. Only their sizes are compared.
 
-QEMU opens whatever has its name. Images are too large to be read, so their sizes are compared.
+QEMU opens whatever has its name. Images are too large to be read.
 """
 
 from __future__ import annotations
