@@ -38,6 +38,10 @@ echo "vmferry has ended with $?"
 systemctl poweroff
 """
 """Stands in for the hook that the UPS software calls."""
+SHOW_MEMBERSHIP = """
+pgrep -l 'corosync|pacemaker'; timeout 5 corosync-quorumtool -l
+grep -E '(notice|warning|error|crit):' /var/log/pacemaker/pacemaker.log | tail -n 60
+"""
 WITH_TIMES = (
     """exec > >(trap '' TERM; while read -r; do printf '%(%T)T %s\\n' -1 "$REPLY"; done) 2>&1"""
 )
@@ -61,6 +65,9 @@ def behind_ups(vms: Sequence[VM], stacks: Sequence[str] = (), nodes: int = 3) ->
         finally:
             for log in ups.logs:
                 print(f"--- {log.stem}\n{log.read_text()}")  # noqa: T201
+            for node in power.list_powered(lab):
+                state = lab.run(node, "sh", "-c", SHOW_MEMBERSHIP, check=False)
+                print(f"--- Pacemaker on {node}\n{state}")  # noqa: T201
 
 
 class Ups:
