@@ -53,7 +53,7 @@ from tui.cli.session import Session
     type=click.IntRange(min=1),
     metavar="N",
     help="How many VMs with on-fail=block migrate in parallel. "
-    "Default: the cluster's migration-limit; without one 2, or up to 4 if the line bears that.",
+    "Default: the cluster's migration-limit; without one 2, or up to 4 if the network is fast.",
 )
 @takes_change_options(yes="Do not ask. VMs that cannot migrate live, or do not fit, stay.")
 def evacuate(
