@@ -154,11 +154,12 @@ class LiveBackend(Backend):
             saved = await fetch_saved_state(await self._host_pool.first_reachable(), self.agents)
             if saved is None:
                 raise
-            if await watcher.open_elsewhere(saved):
-                return
+            runs_elsewhere = await watcher.open_elsewhere(saved)
             shutdown = watcher.reading.cluster.shutdown
             if not shutdown and not self.accepts_stopped:
-                raise
+                raise  # Scripts learn from this that Pacemaker is stopped on the node they named.
+            if runs_elsewhere:
+                return
             if shutdown and not self.accepts_shutdown:
                 what = f"{error.what}, since {shutdown}"
                 fix = f"`{START_CLUSTER}` starts it again"
