@@ -29,6 +29,7 @@ from backends.operations.reboot.progress import (
     describe_nodes,
     find_update_mark,
     homes,
+    is_update_due,
     list_off,
     reboot_of,
     standing,
@@ -133,6 +134,9 @@ async def propose_rest(
         state = Remark(standing(backend.cluster, entry))
         places = homes(entry, plan.turns[0].node) if plan.turns else {}
         off = list_off(backend.cluster, plan.reboot, entry.notes)
+        updates_first = any(is_update_due(entry, turn.node) for turn in plan.turns)
+    # A pause that the operator has asked for is there for checks by hand, but follows the update.
+    is_checked_by_hand = Pause.BEFORE in plan.reboot.pauses and not updates_first
     later = tuple(list_later_downtimes(backend.cluster, plan, places))
     starts = (Row(vm, Fate.STARTS, None, places.get(vm), "when its node is back") for vm in off)
     accepted = tuple(problem.key for problem in plan.problems if accept_problems)
@@ -163,8 +167,7 @@ async def propose_rest(
         rows=(*draft.rows, *later, *starts),
         warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
         not_checked=plan.unchecked,
-        # A pause that the operator has asked for is there for such checks.
-        needs_unchecked=bool(plan.unchecked) and Pause.BEFORE not in plan.reboot.pauses,
+        needs_unchecked=bool(plan.unchecked) and not is_checked_by_hand,
     )
     # Added afterwards, because what these guests lose is checked in their turns.
     proposal, names = await _complete_turns(draft), [row.vm for row in later]

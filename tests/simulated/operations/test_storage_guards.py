@@ -136,6 +136,15 @@ async def test_a_requested_pause_is_continued_without_further_consent(backend, j
     assert backend.count_reboots() == 1
 
 
+async def test_a_pause_after_the_update_is_no_consent_to_an_unchecked_update(backend, journal):
+    backend.serve(OSD)
+    plan = await plan_rolling_reboot(backend, ["bravo"], pauses=[Pause.BEFORE], update="true")
+    with pytest.raises(WorkflowFailed, match="Ceph"):
+        await carry_out(rolling_reboot, backend, plan, journal)
+    rest = await propose_rest(Context(backend, journal))
+    assert rest.needs_unchecked
+
+
 async def test_a_fence_test_needs_consent_if_nobody_can_tell(backend, journal):
     backend.world.execute(commands.standby("bravo", on=True).argv)
     await backend.advance(60)
