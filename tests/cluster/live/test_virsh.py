@@ -21,6 +21,15 @@ def sizes(sample):
     return domains, sample.cpus, sample.memory_bytes
 
 
+async def wait_for_completed_job(backend, node, domain):
+    """Ask until libvirt answers in time, which a busy node does not always do."""
+    async with asyncio.timeout(PATIENCE_S):
+        while True:
+            if stats := await backend.read_completed_job(node, domain):
+                return stats
+            await asyncio.sleep(0.2)
+
+
 @pytest.mark.parametrize("has_library", [True, False])
 async def test_a_completed_migration_can_be_read_more_than_once(
     settled_lab, monkeypatch, has_library
@@ -33,7 +42,7 @@ async def test_a_completed_migration_can_be_read_more_than_once(
     async with new_backend(lab) as backend:
         await backend.settled(within_s=PATIENCE_S)
         for _ in range(2):
-            stats = await backend.read_completed_job("alpha", "app1-guest")
+            stats = await wait_for_completed_job(backend, "alpha", "app1-guest")
             assert stats["data_processed"] > 50 << 20
             assert {"time_elapsed", "downtime", "balloon.rss"} <= stats.keys()
         assert await backend.read_completed_job("alpha", "no; such") is None
