@@ -49,6 +49,7 @@ class TimedShutdown:
         self._units: dict[str, tuple[tuple[str, str], ...]] = {}
         self._boot_ids: dict[str, str] = {}
         self._entry_boot_id: str | None = None
+        self._fallen_silent: set[str] = set()
 
     async def carry_out(self) -> None:
         """Raises `WorkflowFailed` at the very end, if a guest or the last step was given up."""
@@ -224,7 +225,10 @@ class TimedShutdown:
         if late := await self._send_all(pacemaker):
             self._outcome.steps.append(f"Pacemaker did not stop on {all_of(late)}")
             return False
-        self._outcome.steps.append("Pacemaker has stopped")
+        result = "Pacemaker has stopped"
+        if self._fallen_silent:
+            result = f"it is not known whether {result} on {all_of(sorted(self._fallen_silent))}"
+        self._outcome.steps.append(result)
         # The Pacemaker of a silent node needs quorum to stop its resources.
         if not self._outcome.doubtful_nodes:
             await self._before_power_off(self._stop_corosync(corosync))
@@ -242,10 +246,11 @@ class TimedShutdown:
 
         async def send(command: Command) -> None:
             failure = await attempt(nodes.send_rounds(self._run, [[command]]))
-            # A node that no longer answers was powered off by another run.
             if failure and await boot_id(self._run.backend, command.node or ""):
                 self._note(f"continuing after an error ({failure})")
                 raise WorkflowFailed(failure)
+            if failure:  # Another run has probably powered it off, so this one goes on.
+                self._fallen_silent.add(command.node or "")
 
         failures = await asyncio.gather(*(self._before_power_off(send(each)) for each in due))
         return [each.node or "" for each, failure in zip(due, failures, strict=True) if failure]
