@@ -338,6 +338,11 @@ class VM(msgspec.Struct, frozen=True):
     """Whether its paused guest is known to have run on its present node."""
     runs_during_start: bool = False
     """Whether libvirt runs its guest while Pacemaker still waits for the end of the start."""
+    description: str | None = None
+    """That of its resource, or else the title in its domain's config file. It is one line, and may
+    contain control characters."""
+    tags: tuple[str, ...] = ()
+    """The tags of the CIB that name it or its group, sorted."""
 
     @property
     def is_disabled(self) -> bool:

@@ -297,6 +297,8 @@ def _build_vm(
         own_target_role=vm.own_target_role,
         own_managed=vm.own_managed,
         group=vm.group,
+        description=vm.description,
+        tags=cib.tags.get(vm.id, ()),
         memory_bytes=vm.memory_bytes,
         constraints=constraints.get(vm.id, ()),
         group_constraints=(

@@ -1,4 +1,4 @@
-"""Reads domain names and the backing of their memory from the VMs' configuration files."""
+"""Reads the names, titles and memory backing of domains from the VMs' configuration files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from backends.pacemaker.cib.parser import VMResource
 
 _WHOLE = "<locked|<allocation [^>]*immediate|<(access|cell) [^>]*shared|<source type=.(memfd|file)"
-SCRIPT = f"LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages|{_WHOLE}' -- \"$@\"; true"
+_TEXTS = "<name>[^<]*(</name>)?|<title>[^<]*"
+SCRIPT = f"LC_ALL=C grep -aosEH '{_TEXTS}|<hugepages|{_WHOLE}' -- \"$@\"; true"
 """One process reads all files. For each match it prints the path, a colon and the match."""
 _HUGE_PAGES = "<hugepages"
 _NAME = re.compile(r"<name>\s*(\S.*?)\s*</name>")
@@ -51,13 +52,23 @@ def parse(answer: bytes) -> dict[str, str]:
     return {file: unescape(name[1]) for file, name in names.items() if name is not None}
 
 
+def parse_titles(answer: bytes) -> dict[str, str]:
+    """Return the domain's title for each file that contains one. It is the first `<title>`."""
+    first: dict[str, str] = {}
+    for file, text in _matches(answer):
+        if text.startswith("<title>"):
+            words = unescape(text.removeprefix("<title>")).split()
+            first.setdefault(file, " ".join(words))
+    return {file: title for file, title in first.items() if title}
+
+
 def parse_backings(answer: bytes) -> dict[str, Backing]:
     """Return the backing of the domain's memory, for each file that contains a name."""
     found: dict[str, Backing] = {}
     for file, text in _matches(answer):
         if text == _HUGE_PAGES:
             found[file] = Backing.HUGE_PAGES
-        elif not text.startswith("<name>"):
+        elif not text.startswith(("<name>", "<title>")):
             found.setdefault(file, Backing.WHOLE)
     return {file: found.get(file, Backing.ON_DEMAND) for file in parse(answer)}
 

@@ -79,10 +79,12 @@ class LiveBackend(Backend):
         self._configured: Sequence[VMResource] | None = None
         """The VMs whose files were last looked up."""
         self._names: dict[str, str] = {}
+        self._file_titles: dict[str, str] = {}
         self._file_backings: dict[str, domains.Backing] = {}
         """By the path of the domain's XML file, as `_names` is."""
         self._naming: asyncio.Task[None] | None = None
         self._domains: dict[str, str] = {}
+        self._titles: dict[str, str] = {}
         self._backings: dict[str, domains.Backing] = {}
         """By the id of the VM, as `_domains` is."""
         self._silence: StaleSource | None = None
@@ -385,6 +387,7 @@ class LiveBackend(Backend):
             self._configured = None  # so that the next state causes another attempt
             return
         self._names.update(domains.parse(answer))
+        self._file_titles.update(domains.parse_titles(answer))
         self._file_backings.update(domains.parse_backings(answer))
         self._assign_files_to_vms()
         self._publish()
@@ -417,6 +420,8 @@ class LiveBackend(Backend):
         vms, files = self._pacemaker_watcher.reading.cib.vms, self._file_backings
         self._domains = domains.by_vm(vms, self._names)
         self._backings = {vm.id: files[vm.config] for vm in vms if vm.config in files}
+        titles = self._file_titles
+        self._titles = {vm.id: titles[vm.config] for vm in vms if vm.config in titles}
 
     def _take_sample(self) -> None:
         """Merge a node's new statistics now, or after the pause that follows a merge, together with
@@ -447,6 +452,7 @@ class LiveBackend(Backend):
             before,
             self._merge_cache,
             self._backings,
+            self._titles,
         )
         cluster = self._signs.add_to(self._sightings.add_to(cluster, views, before))
         queried_node = self._pacemaker_watcher.reading.host

@@ -32,6 +32,7 @@ from backends.pacemaker.domains import Backing
 
 _UNKNOWN = NodeSample(LibvirtStatus())
 _NONE: Mapping[str, Backing] = {}
+_NO_TITLES: Mapping[str, str] = {}
 
 NOT_RUNNING_RC = 7
 """`OCF_NOT_RUNNING`"""
@@ -63,7 +64,7 @@ class MergedVM(Struct, frozen=True):
 @dataclass(slots=True)
 class MergeCache:
     """The last merge. `vms`: by the VM's id. They are valid only while `scope` is the same: the
-    live nodes, the sampled nodes, and the backings."""
+    live nodes, the sampled nodes, the backings and the titles."""
 
     scope: tuple[object, ...] = ()
     vms: dict[str, MergedVM] = field(default_factory=dict)
@@ -78,13 +79,14 @@ def merge(
     before: Cluster | None = None,
     cache: MergeCache | None = None,
     backings: Mapping[str, Backing] = _NONE,
+    titles: Mapping[str, str] = _NO_TITLES,
 ) -> Cluster:
     """Merge both into one cluster state.
 
     `domains`: the domain name of each VM, where known. `progress`: of each VM that migrates.
     `silence`: since when and why no node answers for Pacemaker. `before`: the previous state; a
     guest keeps its size from it when its libvirt stops answering. `cache`: the last merge, which
-    is updated in place. `backings`: of each VM's memory, where known.
+    is updated in place. `backings`: of each VM's memory, where known. `titles`: of the domains.
 
     Nodes and VMs that equal those of `before` are the same objects, so that nobody needs to compare
     them again.
@@ -101,7 +103,7 @@ def merge(
         n.name for n in pacemaker.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
     )
     before, cache = before or Cluster(), cache or MergeCache()
-    if cache.scope != (scope := (alive, tuple(samples), backings)):
+    if cache.scope != (scope := (alive, tuple(samples), backings, titles)):
         cache.scope, cache.vms = scope, {}
     reported = _index_domains(samples)
     earlier, cache.vms = cache.vms, {}
@@ -109,8 +111,8 @@ def merge(
         name = domains.get(vm.id) or vm.domain
         seen, last = reported.get(name or vm.id, ()), earlier.get(vm.id)
         if last is None or last.vm is not vm or last.name != name or last.reported != seen:
-            backing = backings.get(vm.id)
-            last = _merge_vm(vm, name, backing, seen, alive, samples, before.vm(vm.id))
+            backing, title = backings.get(vm.id), titles.get(vm.id)
+            last = _merge_vm(vm, name, title, backing, seen, alive, samples, before.vm(vm.id))
         cache.vms[vm.id] = last
     stale = tuple(
         StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
@@ -167,6 +169,7 @@ def _index_domains(samples: Mapping[str, Sample]) -> dict[str, DomainsByNode]:
 def _merge_vm(
     vm: VM,
     name: str | None,
+    title: str | None,
     backing: Backing | None,
     reported: DomainsByNode,
     alive: Sequence[str],
@@ -178,6 +181,7 @@ def _merge_vm(
     domain = seen.get(corrected.node or "")
     merged = replace(
         _with_libvirt(corrected, sampled, seen, name, previous),
+        description=vm.description or title,
         on_huge_pages=None if backing is None else backing is Backing.HUGE_PAGES,
         resident_bytes=domain.resident_bytes if domain and backing is Backing.ON_DEMAND else None,
     )

@@ -124,7 +124,18 @@ def configuration_element(state: State) -> etree._Element:
         if is_valid_in_xml(location.vm):
             _location(constraints, location)
     constraints.extend(map(etree.fromstring, state.rules.values()))
+    _add_tags(configuration, state)
     return configuration
+
+
+def _add_tags(configuration: etree._Element, state: State) -> None:
+    section = etree.SubElement(configuration, "tags")
+    guests = [guest for guest in tuple(state.guests.values()) if is_valid_in_xml(guest.id)]
+    for name in sorted({name for guest in guests for name in guest.tags}):
+        tag = etree.SubElement(section, "tag", id=name)
+        for guest in guests:
+            if name in guest.tags:
+                etree.SubElement(tag, "obj_ref", id=guest.id)
 
 
 def _head(state: State) -> dict[str, str]:
@@ -208,6 +219,8 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
             words = {"id": name, "class": "ocf", "provider": "heartbeat", "type": "IPaddr2"}
             _meta(state, etree.SubElement(parent, "primitive", words))
     words = {"id": guest.id, "class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
+    if guest.description is not None:
+        words["description"] = guest.description
     primitive = etree.SubElement(parent, "primitive", words)
     parameters = {
         "config": config_file(guest),

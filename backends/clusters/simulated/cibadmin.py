@@ -42,8 +42,32 @@ def modify(state: State, element: Element) -> list[Guest] | None:
             return [guest for rule in element for guest in _set_rule(state, rule)]
         case "constraints":
             return _preferences(state, element)
+        case "tag":
+            return _add_tag(state, element)
         case _:
             return None
+
+
+def _add_tag(state: State, tag: Element) -> list[Guest]:
+    named = {each.get("id") for each in tag.iterfind("obj_ref")}
+    guests = [guest for guest in state.guests.values() if guest.id in named]
+    for guest in guests:
+        guest.tags = tuple(sorted({*guest.tags, tag.get("id", "")}))
+    return guests
+
+
+def _remove_tag(state: State, tag: str, vm: str | None = None) -> list[Guest]:
+    """Remove a tag from one VM, or from all."""
+    guests = [each for each in state.guests.values() if tag in each.tags and vm in (None, each.id)]
+    for guest in guests:
+        guest.tags = tuple(each for each in guest.tags if each != tag)
+    return guests
+
+
+def _change_tag(state: State, change: Element) -> list[Guest]:
+    if change.get("operation") == "create":
+        return _add_tag(state, change[0])
+    return _remove_tag(state, *re.findall(r"@id='([^']*)'", change.get("path", "")))
 
 
 def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
@@ -64,6 +88,8 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
             if name not in opened:
                 opened[name] = cib.resource_element(state, name)
             _change_element(opened[name].find(f".{match[2]}"), change)
+        elif path.startswith("/cib/configuration/tags"):
+            found |= {guest.id: {} for guest in _change_tag(state, change)}
         else:
             found |= {guest.id: {} for guest in _change_constraint(state, change)}
     for name, element in opened.items():
@@ -188,11 +214,13 @@ def _find_operation(state: State, element: Element) -> Iterator[tuple[Guest, str
 
 
 def delete(state: State, element: Element) -> list[Guest]:
-    """Delete a constraint, an operation or a VM, and return the VMs that this changes."""
+    """Delete a constraint, an operation, a tag or a VM, and return the VMs that this changes."""
     if element.tag == "primitive" and element.get("id") in state.guests:
         domains.remove_resource(state, element.get("id", ""))
         state.configured()
         return []
+    if element.tag == "tag":
+        return _remove_tag(state, element.get("id", ""))
     if ruled := [*_delete_rule(state, element.get("id", ""))]:
         return ruled
     for guest, name in _find_operation(state, element):

@@ -49,6 +49,32 @@ _KINDS = (
     _Kind("ldap", 2, 4, 6, 15),
 )
 _MORE = ("web", "app", "worker", "db", "build", "desktop", "cache", "proxy")
+_PURPOSES = {
+    "web1": ("Shop, front end", ("prod", "web")),
+    "web2": ("Shop, front end", ("prod", "web")),
+    "db-primary": ("PostgreSQL for the shop", ("db", "prod")),
+    "db-replica": ("PostgreSQL, hot standby", ("db", "prod")),
+    "mail": ("Postfix and Dovecot", ("infra", "prod")),
+    "build-7": ("CI runner for releases", ("dev",)),
+    "api": ("Orders API", ("prod",)),
+    "monitoring": ("Prometheus and Grafana", ("infra",)),
+    "vpn": ("WireGuard gateway", ("infra",)),
+    "legacy-erp": ("Accounting; ask before a reboot", ("prod",)),
+    "cache": ("Redis", ("prod",)),
+    "gitlab": ("Code and issues", ("dev",)),
+    "dns1": ("Internal DNS", ("infra",)),
+    "staging": ("Copy of the shop for tests", ("dev",)),
+    "files": ("Samba shares", ("office",)),
+    "ldap": ("Logins", ("infra",)),
+    "web": ("Customer site", ("prod", "web")),
+    "app": ("Intranet application", ("office",)),
+    "worker": ("Background jobs", ("prod",)),
+    "db": ("MariaDB for customer sites", ("db", "prod")),
+    "build": ("CI runner", ("dev",)),
+    "desktop": ("Remote desktop", ("office",)),
+    "proxy": ("HAProxy", ("infra",)),
+}
+"""The description and the sorted tags for each name in `_KINDS` and `_MORE`."""
 
 
 def generate(nodes: int, vms: int, seed: int, now: float, names: Sequence[str] = ()) -> State:
@@ -78,9 +104,12 @@ def _guests(count: int, rng: random.Random, hosts: list[str], names: list[str]) 
     for index in range(count):
         kind = _KINDS[index] if index < len(_KINDS) else _another(index, rng)
         name = names[index] if index < len(names) else kind.name
+        description, tags = _PURPOSES.get(kind.name) or _PURPOSES[kind.name.partition("-")[0]]
         guest = Guest(
             id=name,
             domain=name,
+            description=description,
+            tags=tags,
             vcpus=kind.vcpus,
             memory_bytes=kind.memory_gib * GiB,
             load_percent=kind.load,

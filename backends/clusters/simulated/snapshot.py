@@ -280,6 +280,8 @@ def vm_of(state: State, guest: Guest) -> VM:
         own_target_role=guest.target_role,
         own_managed="false" if "is-managed" in own and not guest.managed else None,
         group=guest.group,
+        description=guest.description,
+        tags=guest.tags,
         vcpus=guest.vcpus if host is not None else None,
         memory_bytes=guest.memory_bytes if host is not None else None,
         resident_bytes=guest.resident_bytes if seen and guest.untouched_bytes else None,

@@ -182,6 +182,8 @@ class Guest(Struct):
     dirty_rate_bytes_per_s: float
     working_set_bytes: float
     allow_migrate: bool = True
+    description: str | None = None
+    tags: tuple[str, ...] = ()
     group: str | None = None
     companions: tuple[str, ...] = ()
     """The services before it in its group. They cannot migrate, but stop and start."""

@@ -28,6 +28,7 @@ from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
 from backends.pacemaker.cib.shutdown import read_shutdown
+from backends.pacemaker.cib.tags import read_tags
 from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.node_attributes import (
     names_of_nodes,
@@ -93,6 +94,7 @@ class VMResource(Struct, frozen=True):
     """The members of its group that have to run before it, the nearest first."""
     stickiness: int = 0
     """The sum for the whole group, because a group moves as one."""
+    description: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +119,8 @@ class Cib:
     """By node: the ids of the values because of which no command can change its standby."""
     rolling_reboots: Mapping[str, str] = field(default_factory=dict)
     """By node: the mark of the rolling reboot that is still going to reboot it."""
+    tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """By primitive."""
     records: tuple[Record, ...] = ()
     shutdown: Shutdown = NO_SHUTDOWN
     status_digest: int = field(default=0, compare=False)
@@ -171,6 +175,7 @@ def parse_cib(
     options = configured.options
     limit = number(options.get("migration-limit"))
     vms, read = _read_vms(configured, agents, before.read if before else None)
+    members = members_of(configured.root)
     return Cib(
         version=cib_version(root),
         cluster_name=options.get("cluster-name"),
@@ -186,7 +191,8 @@ def parse_cib(
         obstacles=obstacles(configured, op_history.all_final_failures(told)),
         resources=tuple(configured_resources(configured, {vm.id for vm in vms})),
         startup_probes=startup_probes(options),
-        unprobed=unprobed(configured, members_of(configured.root)),
+        unprobed=unprobed(configured, members),
+        tags=read_tags(configured.root, members),
         standby_until_reboot=standby_until_reboot(root),
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
@@ -349,6 +355,7 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
             config=agents.config_file(agent, given),
             domain=agents.domain_name(agent, given),
             group=primitive.group,
+            description=" ".join(own.get("description", "").split()) or None,
             allow_migrate=allows_migration(meta),
             allow_migrate_said=meta.get("allow-migrate"),
             maintenance=truth(meta.get("maintenance")) is True,

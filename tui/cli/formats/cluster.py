@@ -202,6 +202,8 @@ def vm_document(cluster: Cluster, vm: VM, mobility: Mobility) -> Document:
     return {
         "id": vm.id,
         "domain": vm.domain,
+        "description": vm.description,
+        "tags": list(vm.tags),
         "node": vm.node,
         "nodes": _nodes_of(vm),
         "found_on": list(vm.found_on),
