@@ -21,6 +21,7 @@ from backends.analysis.hosts import find_slow_nodes
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
+from backends.model.access import Access
 from backends.model.cluster import (
     LIBVIRT_HUNG_AFTER_S,
     LOST,
@@ -299,6 +300,11 @@ class Backend(ABC):
         """Open the login's shell on a terminal of so many columns and lines. Raises `Unreachable`,
         or `Refused` if this backend is read-only or has no real nodes."""
         raise Refused(f"{node} is no real machine, and has no shell")
+
+    async def find_access(self, node: str) -> Access:
+        """Find out how another program can log in to a node. Raises `Unreachable`, or `Refused` if
+        this backend has no real nodes."""
+        raise Refused(f"{node} is no real machine, so virt-viewer cannot connect to it")
 
     @property
     def cluster(self) -> Cluster:

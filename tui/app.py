@@ -31,7 +31,7 @@ from backends.model.prompts import Prompt
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen
 from tui.dialogs.modal import Modal
-from tui.dialogs.notice import Dialog
+from tui.dialogs.notice import Dialog, error_content
 from tui.messages import (
     ClusterUpdated,
     CommandsChanged,
@@ -43,14 +43,14 @@ from tui.palette import ClusterCommands
 from tui.screens.connecting import ConnectScreen
 from tui.screens.history import HistoryNavigator
 from tui.screens.main import MainScreen
-from tui.screens.quit import GOES_ON, quit_dialog, reasons_to_stay
+from tui.screens.quit import GOES_ON, explain_no_switch, quit_dialog, reasons_to_stay
 from tui.terminal import notifications
 from tui.terminal.diff import DiffOutput
 from tui.terminal.filters import filters
 from tui.terminal.key_queue import Acted, TypedAhead
 from tui.terminal.signals import JobControlDriver
 from tui.terminal.throttle import RedrawLimiter
-from tui.themes import DARK, LIGHT, OURS, SIXTEEN_COLOURS
+from tui.themes import DARK, LIGHT, OURS, choose_theme
 from widgets.bars.status import StatusLine
 from widgets.base.messages import ContextMenuRequested
 from widgets.base.selection import Selection
@@ -87,7 +87,7 @@ class VmferryApp(App[None]):
                 tooltip="All keys and symbols"),
         Binding("colon,ctrl+p", "command_palette", "Find", key_display=":", id="palette",
                 show=False,
-                tooltip="Search for a node, a VM, a view, an action or a theme (also ctrl+p)"),
+                tooltip="Search for a node, VM, view, action, cluster or theme (also ctrl+p)"),
         Binding("T", "next_theme", "Theme", id="theme", show=False,
                 tooltip="Dark, light, or the terminal's own 16 colours"),
         Binding("M", "release_mouse", "Mouse", id="mouse", show=False,
@@ -139,6 +139,10 @@ class VmferryApp(App[None]):
         self._has_first_screen = asyncio.Event()
         self.advise_cluster: Callable[[str | None], str | None] | None = None
         """Improves the fix of the error that no cluster runs on the host."""
+        self.other_clusters: Sequence[str] = ()
+        """The configured clusters that the palette offers."""
+        self.on_switch: Callable[[str, str], None] = lambda _cluster, _theme: None
+        """Called before the app ends for another cluster. May raise `BadConfiguration`."""
         self.start_warnings: Sequence[str] = ()
         """Shown with the first state of the cluster."""
         self._terminal_filters: Sequence[LineFilter] = ()
@@ -199,7 +203,7 @@ class VmferryApp(App[None]):
     async def on_mount(self) -> None:
         has_16_colours = not self.is_headless and self.console.color_system == "standard"
         self.theme_changed_signal.subscribe(self, lambda _theme: self._choose_terminal_filters())
-        self.theme = self._wanted_theme or (SIXTEEN_COLOURS if has_16_colours else DARK.name)
+        self.theme = self._wanted_theme or choose_theme(os.environ, has_16_colours=has_16_colours)
         self._choose_terminal_filters()
         self.app_resume_signal.subscribe(self, lambda _app: self.action_redraw())
         self.set_interval(REDRAW_S, self.action_redraw)
@@ -379,6 +383,20 @@ class VmferryApp(App[None]):
         if sequence != self._progress:
             self._progress, self.showed_progress = sequence, True
             self.send(sequence)
+
+    def switch_cluster(self, name: str) -> None:
+        """End, so that another app shows that cluster. Nothing of this one can then reach it."""
+        heading = f"Not switched to {escape_control(name)}"
+        controller = self._main.controller
+        if self._opened.is_set() and (reason := explain_no_switch(controller)):
+            self.push_screen(Dialog(heading, reason))
+            return
+        try:
+            self.on_switch(name, self.theme)
+        except BadConfiguration as error:
+            self.push_screen(Dialog(heading, error_content(error), bad=True))
+            return
+        self.exit()
 
     async def action_interrupt(self) -> None:
         if self.screen.get_selected_text():

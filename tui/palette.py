@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
-from typing import NamedTuple
+from typing import NamedTuple, Protocol, runtime_checkable
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
@@ -24,6 +24,13 @@ from widgets.base.text import escape_control
 _GO_TO, _HERE, _USUAL, _BARRED = 4.0, 1.2, 1.0, 0.05
 """The weights of going somewhere, of actions on the selection, of others, of impossible ones."""
 _MOST_NAMES = 30
+
+
+@runtime_checkable
+class _SwitchesClusters(Protocol):
+    other_clusters: Sequence[str]
+
+    def switch_cluster(self, name: str) -> None: ...
 
 
 class _Command(NamedTuple):
@@ -53,7 +60,7 @@ def _fit(typed: str, words: Sequence[str]) -> float:
 
 
 class ClusterCommands(Provider):
-    """Goes to a node or VM, starts actions, switches views and themes."""
+    """Goes to a node or VM, starts actions, switches views, clusters and themes."""
 
     async def discover(self) -> Hits:
         for command in self._commands(()):
@@ -91,6 +98,10 @@ class ClusterCommands(Provider):
             yield _Command("Pause", "Pause the display, or resume it", screen.action_pause)
             yield _Command("Filter", "Show only some VMs", screen.action_filter)
             yield _Command("Help", "All keys and symbols", screen.action_help)
+        if isinstance(app := self.app, _SwitchesClusters):
+            for name in app.other_clusters:
+                text, about = f"Switch to cluster {escape_control(name)}", "Leave this one"
+                yield _Command(text, about, partial(app.switch_cluster, name), _USUAL, ("ctx",))
         weight = 2 * _GO_TO if [*words] in (["q"], ["q!"]) else _USUAL
         about, others = "Running migrations continue", ("q", "q!", "exit")
         yield _Command("Quit", about, self.app.action_quit, weight, others)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from textual.theme import Theme
 
 DARK = Theme(
@@ -67,5 +69,17 @@ LIGHT = Theme(
 
 SIXTEEN_COLOURS = "ansi-dark"
 """Textual's theme that emits nothing but the terminal's own 16 colours."""
-OURS = (DARK.name, LIGHT.name, SIXTEEN_COLOURS)
+SIXTEEN_ON_LIGHT = "ansi-light"
+"""The same for a light background, where yellow cannot be read."""
+OURS = (DARK.name, LIGHT.name, SIXTEEN_COLOURS, SIXTEEN_ON_LIGHT)
 """Themes that were checked with every view."""
+
+_LIGHT_BACKGROUNDS = ("7", "9", "10", "11", "12", "13", "14", "15")
+
+
+def choose_theme(environment: Mapping[str, str], *, has_16_colours: bool) -> str:
+    """Choose the theme that suits the terminal. `COLORFGBG` ends with its background colour."""
+    is_light = environment.get("COLORFGBG", "").rpartition(";")[2] in _LIGHT_BACKGROUNDS
+    if has_16_colours:
+        return SIXTEEN_ON_LIGHT if is_light else SIXTEEN_COLOURS
+    return LIGHT.name if is_light else DARK.name

@@ -37,7 +37,7 @@ class UserInterface(Protocol):
     ) -> None:
         """Show a confirmation; what is confirmed is carried out."""
 
-    def open(self, dialog: Screen[None]) -> None:
+    def open(self, dialog: Screen[T]) -> None:
         """Show a dialog of another kind."""
 
     def show_text(self, heading: str, text: Content) -> None:
@@ -90,7 +90,7 @@ class ScreenInterface:
         self._screen.app.clear_notifications()  # they could cover what is to be read
         self._open(dialog, _follow)
 
-    def open(self, dialog: Screen[None]) -> None:
+    def open(self, dialog: Screen[T]) -> None:
         self._open(dialog)
 
     def show_text(self, heading: str, text: Content) -> None:

@@ -28,6 +28,7 @@ from tui.actions.shell import SHELL, ShellAction
 from tui.actions.tuning import DOWNTIME, SPEED, FinishAction, SpeedAction
 from tui.actions.undo import UNDO, UndoAction
 from tui.actions.unstandby import BRING_BACK, EndStandbyAction
+from tui.actions.viewer import VIEWER, ViewerAction
 from tui.actions.why import WHY, ExplainAction
 from tui.session.doctor import EXAMINE
 
@@ -59,6 +60,7 @@ ACTIONS = (
     Registration(CLEAR, lambda g: ClearAction(g.runner, g.board)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
+    Registration(VIEWER, lambda g: ViewerAction(g.runner)),
     Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),
     Registration(SHELL, lambda g: ShellAction(g.runner)),
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,

@@ -9,10 +9,12 @@ from functools import partial
 import click
 
 from backends.model.errors import BadConfiguration
+from backends.model.replace import replace
 from tui.cli.config import advise_cluster
 from tui.cli.context import takes_hosts
 from tui.cli.options import Command
 from tui.cli.session import Session
+from tui.cli.switching import ClusterSwitch
 
 AT = click.option(
     "--at",
@@ -36,8 +38,15 @@ def open_board(session: Session, at: str | None) -> int:
     need_terminal()
     from tui.cli.launcher import show_board
 
-    advise = partial(advise_cluster, session.options)
-    return show_board(session.connect(target), target, at=then, advise_cluster=advise)
+    while True:
+        advise = partial(advise_cluster, session.options)
+        switch = ClusterSwitch(session.options)
+        backend = session.connect(target)
+        code = show_board(backend, target, at=then, advise_cluster=advise, switch=switch)
+        if code or switch.wanted is None:
+            return code
+        session = replace(session, options=switch.wanted)
+        target, then = replace(session.prepare(), theme=switch.theme), None
 
 
 def moment_of(at: str | None) -> float | None:

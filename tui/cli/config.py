@@ -146,6 +146,8 @@ class Target(msgspec.Struct, frozen=True):
     policy: MigrationPolicy = DEFAULT_POLICY
     update: str = ""
     """The line of shell that updates a node in a rolling reboot."""
+    other_clusters: tuple[str, ...] = ()
+    """The names of the other clusters in the configuration file."""
     may_ask: bool = True
     """Whether a login may ask for a password on the terminal."""
     is_brief: bool = False
@@ -224,6 +226,7 @@ def resolve(options: Options) -> Target:
         hooks=tuple(_hook(each, path) for each in configuration.hooks),
         policy=_resolve_policy(options, configuration, entry, path),
         update=update.strip(),
+        other_clusters=tuple(each for each in configuration.clusters if each != name),
     )
 
 

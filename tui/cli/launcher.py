@@ -16,6 +16,7 @@ from tui.cli.hooks import Hooks, hook_errors
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.signals import on_termination
 from tui.cli.startup import end_loading
+from tui.cli.switching import ClusterSwitch
 from tui.terminal.notifications import NO_PROGRESS
 from tui.terminal.output import textual_output
 
@@ -28,10 +29,12 @@ def show_board(
     at: float | None = None,
     app_class: Callable[..., VmferryApp] = VmferryApp,
     advise_cluster: Callable[[str | None], str | None] | None = None,
+    switch: ClusterSwitch | None = None,
 ) -> int:
     """Show a cluster until the operator quits. `journal`: by default that of the user.
 
     `clock`: the cluster's time, epoch seconds. `at`: the time in the past that is shown first.
+    With `switch`, the operator may also leave for another cluster.
     """
     end_loading()
     app = app_class(
@@ -47,6 +50,8 @@ def show_board(
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
     app.advise_cluster = advise_cluster
     app.start_warnings = [str(error) for error in hook_errors(target.hooks)]
+    if switch is not None:
+        app.other_clusters, app.on_switch = target.other_clusters, switch.choose
     asyncio.run(_until_left(app))
     discard_if_terminal_lost()
     return app.return_code or 0

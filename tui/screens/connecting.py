@@ -22,6 +22,7 @@ from widgets.bars.keys import Key, KeyBar
 from widgets.base.content import MUTED
 from widgets.base.text import escape_control
 
+FIND = Key("colon", ":", "Find")
 RETRY, QUIT = Key("r", "r", "Try again"), Key("q", "q", "Quit")
 
 
@@ -72,7 +73,7 @@ class ConnectScreen(Screen[None]):
 
     def watch_error(self, error: VmferryError | None) -> None:
         self.set_class(error is not None, "-failed")
-        self.query_one(KeyBar).show((QUIT,) if error is None else (RETRY, QUIT))
+        self.query_one(KeyBar).show((QUIT,) if error is None else (RETRY, FIND, QUIT))
         name = escape_control(self._title)
         heading, text = self.query_one("#tried", Static), self.query_one("#doing", Static)
         if error is None:

@@ -38,6 +38,15 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
     return [*lines, Content(""), styled(GOES_ON)] if under_way else lines
 
 
+def explain_no_switch(controller: Controller) -> Content | None:
+    """Say why this cluster cannot be left for another now; `None` if it can."""
+    lines = [line for line in reasons_to_stay(controller) if line.plain not in ("", GOES_ON)]
+    if not lines:
+        return None
+    advice = styled("Switch when that has ended, or use a second terminal.")
+    return Content("\n").join([*lines, Content(""), advice])
+
+
 def quit_dialog(controller: Controller) -> Dialog:
     def current() -> Shown:
         lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]

@@ -23,6 +23,7 @@ from backends.clusters.live.signs import Signs
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
+from backends.model.access import Access
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import ClusterStopped, Refused, Unreachable, VmferryError, is_denial
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
@@ -337,6 +338,9 @@ class LiveBackend(Backend):
         if self._read_only:
             raise Refused("vmferry was started read-only: it opens no shell")
         return self._host_pool.host(node).shell(size)
+
+    async def find_access(self, node: str) -> Access:
+        return await self._host_pool.host(node).find_access()
 
     def _watch(self, node: str) -> None:
         if node not in self._watchers:

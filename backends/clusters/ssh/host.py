@@ -19,6 +19,7 @@ from backends.clusters.ssh.messages import drop_warnings
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
 from backends.clusters.ssh.timeouts import IdleTimeout, Lifetime
 from backends.command_log import CommandLog
+from backends.model.access import Access
 from backends.model.errors import (
     BadAnswer,
     CommandFailed,
@@ -110,6 +111,11 @@ class Host(ABC):
     @abstractmethod
     def _process(self, command: str, lifetime: Lifetime) -> AbstractAsyncContextManager[Process]:
         """Start a shell command. Leaving the context ends it and every process that it started."""
+
+    async def find_access(self) -> Access:
+        """Find out how another program can log in here. Raises what `connect` raises."""
+        await self.connect()
+        return Access(self.name, uses_sudo=self._sudo, is_local=not self.is_remote)
 
     async def log_in(self) -> None:
         """Connect, and get the password for sudo if it needs one. Raises what `run` raises."""

@@ -31,6 +31,7 @@ from backends.clusters.ssh.sessions import RAISE_THE_LIMIT, Purpose, Request, Se
 from backends.clusters.ssh.shell import open_local, open_remote
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog, timed
+from backends.model.access import Access
 from backends.model.errors import (
     HostKeyChanged,
     HostUnknown,
@@ -114,6 +115,23 @@ class SshHost(Host):
                     fix="check PermitTTY and MaxSessions of sshd",
                 ) from None
             yield console
+
+    async def find_access(self) -> Access:
+        await self.connect()  # only that shows whether the direct way works
+        through = None
+        if self._through_entry and self._entry is not None:
+            entry = await self._entry()
+            through = await entry.find_access()
+        return Access(
+            self._address.host,
+            user=self._login.user or self._address.user,
+            port=self._address.port,
+            identity=self._login.identity,
+            ssh_config=self._login.ssh_config,
+            known_hosts=self._login.known_hosts,
+            through=through,
+            uses_sudo=self.uses_sudo,
+        )
 
     def start_connecting(self) -> None:
         idle = self._attempt is None and self._failure is None

@@ -221,7 +221,7 @@ async def test_the_palette_goes_to_a_vm(
         await operator.until(lambda: operator.board.selected_vm == "gitlab", "selected")
 
 
-@pytest.mark.parametrize("theme", ["vmferry-dark", "vmferry-light", "ansi-dark"])
+@pytest.mark.parametrize("theme", ["vmferry-dark", "vmferry-light", "ansi-dark", "ansi-light"])
 async def test_every_theme_draws_every_view(
     backend: SimulatedBackend, journal: Journal, theme: str
 ) -> None:

@@ -1,0 +1,1 @@
+"""Shows the screen of a guest in virt-viewer."""
