@@ -1,6 +1,5 @@
 """A power cut with nobody there: real NUT, systemd, GFS2, and the .deb of `make dist`."""
 
-import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -13,12 +12,12 @@ from lab.system import call, wait
 from machines.machine import PATIENCE_S
 from machines.snapshots import start
 from machines.workstation import CONSOLE
+from support.guides import find_block, read_guide
 from support.install.builds import built
-from support.paths import ROOT
 
 pytestmark = pytest.mark.root
 
-GUIDE = (ROOT / "docs/guides/power-cut.md").read_text()
+GUIDE = read_guide("power-cut")
 ENABLE_CLUSTER = """SYSTEMCTL_SKIP_SYSV=1 systemctl enable corosync pacemaker
 for unit in corosync pacemaker; do ln -s ../init.d/$unit /etc/rc2.d/S01$unit; done"""
 """Debian's `systemctl disable` needs such links, and the image has removed them."""
@@ -38,11 +37,6 @@ FAIL_MAINS = "upsrw -s ups.status=OB -u node -p test rack@alpha"
 LOG = "journalctl --no-hostname -t vmferry -t nut-monitor -t upssched"
 
 
-def find_block(first_words):
-    """Return the guide's code block that begins with these words."""
-    return re.search(f"^```\\w*\n({re.escape(first_words)}.*?)^```", GUIDE, re.M | re.S)[1]
-
-
 def install(rack, node):
     scp = ("scp", "-F", rack.ssh_config)
     call(*scp, built("*.deb"), f"{node.name}:vmferry.deb")
@@ -55,8 +49,8 @@ def install(rack, node):
 
 def follow_guide(node):
     for path in ("/etc/nut/upsmon.conf", "/etc/nut/upssched.conf"):
-        node.run(f"echo {shlex.quote(find_block(f'# {path}'))} >>{path}")
-    print(node.run(find_block("systemctl enable vmferry-start")), flush=True)
+        node.run(f"echo {shlex.quote(find_block(GUIDE, f'# {path}'))} >>{path}")
+    print(node.run(find_block(GUIDE, "systemctl enable vmferry-start")), flush=True)
 
 
 def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from support.guides import find_block, read_guide
 from support.paths import ROOT
 from support.terminal import Terminal
 
@@ -33,6 +34,19 @@ def test_a_command_without_output_opens_the_board(home, command):
     argv = [sys.executable, "-m", "vmferry", *shlex.split(command)]
     with Terminal(argv, {"HOME": str(home), "PYTHONPATH": str(ROOT)}) as terminal:
         terminal.until_sees("web1")
+
+
+def test_the_keys_of_the_first_steps_open_the_plan_of_a_move(home):
+    command = find_block(read_guide("first-steps"), "--scenario calm").removeprefix("$")
+    argv = [sys.executable, "-m", *shlex.split(command)]
+    with Terminal(argv, {"HOME": str(home), "PYTHONPATH": str(ROOT)}) as terminal:
+        terminal.until_sees("web1")
+        x, y = terminal.at("web1")
+        terminal.type(f"\x1b[<0;{x};{y}M\x1b[<0;{x};{y}m")  # A click.
+        terminal.until_sees("▌● web1")
+        for keys, shown in (("m", "LIVE"), ("bravo", "web1 → bravo"), ("\r", "Move web1 to bravo")):
+            terminal.type(keys)
+            terminal.until_sees(shown)
 
 
 def test_each_message_of_the_troubleshooting_guide_exists():

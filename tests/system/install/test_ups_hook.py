@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from support.guides import find_block, read_guide
 from support.paths import ROOT
 
 STAND_IN = """#!/bin/sh
@@ -40,6 +41,17 @@ def test_shutdown_ends_the_start_first_and_always_powers_off(hook, failing):
     assert first == "systemctl stop vmferry-start.service"
     assert second.startswith("vmferry shutdown-cluster") and second.endswith("--within 5m --yes")
     assert last == "systemctl poweroff"
+
+
+@pytest.mark.usefixtures("hook")
+def test_the_guides_script_for_apcupsd_shuts_down_in_its_place(tmp_path):
+    script = find_block(read_guide("power-cut"), "apcupsd").replace("/opt/vmferry", str(tmp_path))
+    environment = {"PATH": str(tmp_path / "bin"), "FAILING": "nothing"}
+    ended = subprocess.run(
+        ["/bin/sh", "-c", script], env=environment, capture_output=True, text=True
+    )
+    assert ended.stdout.endswith("--within 10m --yes\nsystemctl poweroff\n")
+    assert ended.returncode == 99  # apccontrol then leaves out its own shutdown.
 
 
 @pytest.mark.parametrize(
