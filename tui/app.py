@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, ClassVar
 
@@ -26,10 +26,12 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, ClusterStopped, NotACluster, VmferryError
+from backends.model.keys import use_keys
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.prompts import Prompt
+from tui.actions.menu import ActionMenu
 from tui.dialogs.errors import report_worker_error
-from tui.dialogs.help import HelpScreen
+from tui.dialogs.help import HelpScreen, own_bindings
 from tui.dialogs.modal import Modal
 from tui.dialogs.notice import Dialog, error_content
 from tui.messages import (
@@ -42,6 +44,7 @@ from tui.messages import (
 from tui.palette import ClusterCommands
 from tui.screens.connecting import ConnectScreen
 from tui.screens.history import HistoryNavigator
+from tui.screens.keys import list_view_bindings
 from tui.screens.main import MainScreen
 from tui.screens.quit import GOES_ON, explain_no_switch, quit_dialog, reasons_to_stay
 from tui.terminal import notifications
@@ -51,7 +54,9 @@ from tui.terminal.key_queue import Acted, TypedAhead
 from tui.terminal.signals import JobControlDriver
 from tui.terminal.throttle import RedrawLimiter
 from tui.themes import DARK, LIGHT, OURS, choose_theme
+from tui.views.registry import VIEWS
 from widgets.bars.status import StatusLine
+from widgets.base.keymap import build_keymap
 from widgets.base.messages import ContextMenuRequested
 from widgets.base.selection import Selection
 from widgets.base.text import escape_control
@@ -74,7 +79,7 @@ NOT_REACHABLE = 3
 class VmferryApp(App[None]):
     """Shows one cluster. `at`: show it first as it was at that time, epoch seconds.
 
-    Raises `BadConfiguration` for an unknown theme.
+    Raises `BadConfiguration` for an unknown theme, or for `keys` that cannot work.
     """
 
     TITLE = "vmferry"
@@ -116,8 +121,10 @@ class VmferryApp(App[None]):
         at: float | None = None,
         policy: MigrationPolicy = DEFAULT_POLICY,
         update: str = "",
+        keys: Mapping[str, object] | None = None,
     ) -> None:
         super().__init__()
+        use_keys(keys or {})
         self.backend = backend
         self._cluster_title = title or "the cluster"
         self._main = MainScreen(backend, journal, self._cluster_title, clock)
@@ -200,7 +207,17 @@ class VmferryApp(App[None]):
         self._watch_commands()
         self._watch_cluster()
 
+    @classmethod
+    def list_bindings(cls) -> list[Binding]:
+        """List the bindings that follow the operator's own keys. Those of dialogs stay."""
+        owners = (cls, MainScreen, ConnectScreen, ActionMenu)
+        bindings = [binding for owner in owners for binding in own_bindings(owner)]
+        for view in VIEWS:
+            bindings += list_view_bindings(view)
+        return bindings
+
     async def on_mount(self) -> None:
+        self.set_keymap(build_keymap(self.list_bindings()))
         has_16_colours = not self.is_headless and self.console.color_system == "standard"
         self.theme_changed_signal.subscribe(self, lambda _theme: self._choose_terminal_filters())
         self.theme = self._wanted_theme or choose_theme(os.environ, has_16_colours=has_16_colours)

@@ -10,7 +10,9 @@ from textual.geometry import Offset
 from textual.widgets import Button, Static
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.model.keys import own_key
 from tui.app import VmferryApp
+from widgets.base.keymap import bound_key
 
 _VM, _TARGET = "web1", "bravo"
 _UNFIT_VM, _NODE = "legacy-erp", "charlie"
@@ -73,7 +75,7 @@ class TourApp(VmferryApp):
         self.is_playing = False
         self._remove_captions()
         self.get_default_screen().board.action_put_back()
-        self.notify("Drag a VM, or press ? for the keys.", title="Your turn")
+        self.notify(f"Drag a VM, or press {own_key('?')} for the keys.", title="Your turn")
 
     def _remove_captions(self) -> None:
         for screen in self.screen_stack:
@@ -108,7 +110,7 @@ class TourApp(VmferryApp):
         await self._until_idle()
 
     async def _evacuate(self) -> None:
-        await self._say(f"{_NODE} needs maintenance. The key e evacuates it.", 3)
+        await self._say(f"{_NODE} needs maintenance. The key {own_key('e')} evacuates it.", 3)
         self._press_on_node("e")
         await self._confirm("The plan shows what happens to the VMs, and that they fit.", 5)
         await self._fast_forward("Fast forward: the VMs leave, a few at a time.")
@@ -116,10 +118,10 @@ class TourApp(VmferryApp):
 
     async def _bring_back(self) -> None:
         self._press_on_node("b")
-        await self._confirm("Afterwards, the key b ends the standby.", 3)
+        await self._confirm(f"Afterwards, the key {own_key('b')} ends the standby.", 3)
         await self._until_idle()
         self._press_on_node("b")
-        await self._confirm("A second b moves its VMs back.", 3)
+        await self._confirm(f"A second {own_key('b')} moves its VMs back.", 3)
         await self._fast_forward("Fast forward: the VMs return.")
 
     async def _drag(self, vm: str, node: str) -> None:
@@ -134,7 +136,7 @@ class TourApp(VmferryApp):
 
     def _press_on_node(self, key: str) -> None:
         self.get_default_screen().board.select(None, _NODE)
-        self._send(events.Key(key, key))
+        self._send(events.Key(bound_key(key), None))
 
     async def _confirm(self, caption: str, for_s: float) -> None:
         await self._until(lambda: bool(self.screen.query("#confirm:focus")))

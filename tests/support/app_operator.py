@@ -131,9 +131,10 @@ async def at_the_app(
     size: tuple[int, int] = (120, 40),
     *,
     connected: bool = True,
+    keys: dict[str, str] | None = None,
 ) -> AsyncIterator[Operator]:
     """The app on this backend; by default from the moment on when the board is in sight."""
-    app = VmferryApp(backend, journal, title="test")
+    app = VmferryApp(backend, journal, title="test", keys=keys)
     async with app.run_test(size=size, notifications=True) as pilot:
         operator = Operator(app, pilot, backend)
         if connected:

@@ -16,10 +16,12 @@ from textual.widgets import OptionList, Static
 from textual.widgets.option_list import Option
 
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from tui.action import Action, ActionSpec
 from tui.actions.registry import SPECS
 from tui.dialogs.modal import Modal
 from widgets.base.content import styled
+from widgets.base.keymap import bound_key
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.base.text import escape_control
@@ -103,7 +105,8 @@ class ActionMenu(Modal[str]):
         """Possible actions first, and of those the daily ones, which have keys."""
         barred = {spec.name for spec in specs if self._actions[spec.name].objection(self._chosen)}
         for spec in sorted(specs, key=lambda s: (s.name in barred, not s.view_key, not s.key)):
-            text = f"{spec.key or spec.view_key:<2}{spec.named(self._cluster, self._chosen)}"
+            key = own_key(spec.key or spec.view_key)
+            text = f"{key:<1} {spec.named(self._cluster, self._chosen)}"
             line = styled(text, Tone.MUTED).stylize("italic")
             yield Option(line if spec.name in barred else styled(text, Tone.STRONG), id=spec.name)
 
@@ -119,10 +122,11 @@ class ActionMenu(Modal[str]):
 
     def on_key(self, event: Key) -> None:
         """The keys that the menu shows work in it, too."""
-        if event.key in ("j", "k"):
-            self.app.simulate_key("down" if event.key == "j" else "up")
+        if event.key in (bound_key("j"), bound_key("k")):
+            self.app.simulate_key("down" if event.key == bound_key("j") else "up")
         for spec in SPECS.values():
-            named = bool(event.character) and event.character in (spec.key, spec.view_key)
+            default = spec.key or spec.view_key
+            named = bool(default) and event.key == bound_key(default)
             if named and spec.subject(self._chosen) is not None:
                 event.stop()
                 if self._actions[spec.name].objection(self._chosen) is None:

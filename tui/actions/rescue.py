@@ -10,6 +10,7 @@ from backends.analysis.moves.queue import ItemState
 from backends.backend import ticking
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from backends.model.replace import replace
 from backends.operations.core.proposal import Proposal
 from backends.operations.core.steps import ProgressCallback
@@ -45,9 +46,12 @@ _BEGINS_S = 30.0
 def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line, ...]:
     if migration is not None and migration.phase is Phase.COPYING:
         text = "allow more downtime, so that the migration may finish in time"
-        return (plain(""), point(text, Tone.MUTED, "D"))
+        return (plain(""), point(text, Tone.MUTED, own_key("D")))
     if vm.constraints and "remove its constraint" in reason:
-        return (plain(""), point("press c to remove the constraint", Tone.MUTED, "c"))
+        return (
+            plain(""),
+            point(f"press {own_key('c')} to remove the constraint", Tone.MUTED, own_key("c")),
+        )
     return ()
 
 
@@ -135,7 +139,9 @@ class RescueAction:
         if self._can_be_removed(vm):
             self._queue.remove(vm.id)
         else:
-            self._runner.warn(f"The move of {vm.id} has started meanwhile. Press a to abort it.")
+            self._runner.warn(
+                f"The move of {vm.id} has started meanwhile. Press {own_key('a')} to abort it."
+            )
 
     def _is_about_to_copy(self, vm: str) -> bool:
         migration = self._runner.backend.cluster.migration(vm)

@@ -12,6 +12,9 @@ The file is TOML. It is `vmferry/config.toml` in the user's configuration direct
     max_pause = "500ms"         # of a migrating guest; also allowed for one cluster
     update = "dnf -y upgrade"   # on each empty node of a rolling reboot; also for one cluster
 
+    [keys]                      # of the board
+    evacuate = "E"
+
     [[hooks]]                   # run when something has gone wrong, with the event on stdin
     command = ["/usr/local/bin/page", "vm-team"]
 
@@ -122,6 +125,8 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     agents: tuple[AgentEntry | AgentName, ...] = ()
     clusters: dict[str, dict[str, object]] = {}
     hooks: tuple[HookEntry, ...] = ()
+    keys: dict[str, object] = {}
+    """Only the board checks them: a wrong one must not stop a script."""
 
 
 class Target(msgspec.Struct, frozen=True):
@@ -146,6 +151,7 @@ class Target(msgspec.Struct, frozen=True):
     policy: MigrationPolicy = DEFAULT_POLICY
     update: str = ""
     """The line of shell that updates a node in a rolling reboot."""
+    keys: dict[str, object] = {}
     other_clusters: tuple[str, ...] = ()
     """The names of the other clusters in the configuration file."""
     may_ask: bool = True
@@ -226,6 +232,7 @@ def resolve(options: Options) -> Target:
         hooks=tuple(_hook(each, path) for each in configuration.hooks),
         policy=_resolve_policy(options, configuration, entry, path),
         update=update.strip(),
+        keys=configuration.keys,
         other_clusters=tuple(each for each in configuration.clusters if each != name),
     )
 
@@ -377,6 +384,7 @@ _EXAMPLES = {
     "sudo": "sudo = true",
     "clusters": "[clusters.prod]",
     "agents": 'agents = ["ocf:site:Domain"]',
+    "keys": "[keys]",
     "hooks": "[[hooks]]",
     "command": 'command = ["/usr/local/bin/page", "vm-team"]',
     "agent": 'agent = "ocf:site:Domain"',

@@ -46,6 +46,7 @@ def show_board(
         at=at,
         policy=target.policy,
         update=target.update,
+        keys=target.keys,
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
     app.advise_cluster = advise_cluster

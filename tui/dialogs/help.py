@@ -16,9 +16,11 @@ from textual.reactive import reactive
 
 from backends.analysis.moves.forecast import ForecastKind
 from backends.model.cluster import VMState
+from backends.model.keys import own_key
 from tui.dialogs.chapters import Chapter, Entry, HelpText, one_page
 from tui.dialogs.modal import Modal
 from widgets.base.content import marked
+from widgets.base.keymap import CHANGEABLE
 from widgets.base.marks import (
     BADGES,
     BEST,
@@ -43,56 +45,59 @@ def _signs(marks: Iterable[tuple[str, str, Tone]]) -> tuple[Entry, ...]:
     return tuple(Entry(glyph, meaning, tone) for glyph, meaning, tone in marks)
 
 
-_LEGEND = (
-    Chapter("Nodes", _signs((*NODE_MARKS.values(), REBOOTING))),
-    Chapter(
-        "VMs",
-        (
-            *_signs((*VM_MARKS.values(), DOWN)),
-            Entry(STALE_GLYPH, "the last known state", Tone.MUTED),
-        ),
-    ),
-    Chapter("Badges", _signs(badge[:3] for badge in BADGES)),
-    Chapter(
-        "Running migrations",
-        (
-            Entry(
-                FORECAST_MARKS[ForecastKind.LATE].glyph,
-                "late: it would end after the timeout",
-                Tone.WARN,
-            ),
-            Entry(
-                FORECAST_MARKS[ForecastKind.STALLED].glyph,
-                "stalled: at this rate it would never end",
-                Tone.BAD,
-            ),
-            Entry(GUARDED.glyph, "guarded: the timeout does not restart the guest", GUARDED.tone),
-        ),
-    ),
-    Chapter(
-        "Findings of the doctor",
-        (
-            *(
-                Entry(mark.glyph, f"{mark.word}: {MEANINGS[state]}", mark.tone)
-                for state, mark in MARKS.items()
-            ),
-            Entry(WAITS.glyph, "waits: a confirmed fix, applied when its VM stops", WAITS.tone),
-            Entry("f", "a fix that vmferry can apply"),
-            Entry("→", "a fix to run yourself", Tone.MUTED),
-        ),
-    ),
-    Chapter(
-        "What a move would do",
-        (
-            *_signs(VERDICT_MARKS.values()),
-            Entry(
-                BEST.glyph,
-                "most free memory and CPU among the nodes that a live migration can reach",
-                BEST.tone,
+def _build_legend() -> tuple[Chapter, ...]:
+    return (
+        Chapter("Nodes", _signs((*NODE_MARKS.values(), REBOOTING))),
+        Chapter(
+            "VMs",
+            (
+                *_signs((*VM_MARKS.values(), DOWN)),
+                Entry(STALE_GLYPH, "the last known state", Tone.MUTED),
             ),
         ),
-    ),
-)
+        Chapter("Badges", _signs(badge[:3] for badge in BADGES)),
+        Chapter(
+            "Running migrations",
+            (
+                Entry(
+                    FORECAST_MARKS[ForecastKind.LATE].glyph,
+                    "late: it would end after the timeout",
+                    Tone.WARN,
+                ),
+                Entry(
+                    FORECAST_MARKS[ForecastKind.STALLED].glyph,
+                    "stalled: at this rate it would never end",
+                    Tone.BAD,
+                ),
+                Entry(
+                    GUARDED.glyph, "guarded: the timeout does not restart the guest", GUARDED.tone
+                ),
+            ),
+        ),
+        Chapter(
+            "Findings of the doctor",
+            (
+                *(
+                    Entry(mark.glyph, f"{mark.word}: {MEANINGS[state]}", mark.tone)
+                    for state, mark in MARKS.items()
+                ),
+                Entry(WAITS.glyph, "waits: a confirmed fix, applied when its VM stops", WAITS.tone),
+                Entry(own_key("f"), "a fix that vmferry can apply"),
+                Entry("→", "a fix to run yourself", Tone.MUTED),
+            ),
+        ),
+        Chapter(
+            "What a move would do",
+            (
+                *_signs(VERDICT_MARKS.values()),
+                Entry(
+                    BEST.glyph,
+                    "most free memory and CPU among the nodes that a live migration can reach",
+                    BEST.tone,
+                ),
+            ),
+        ),
+    )
 
 
 class HelpScreen(Modal[None]):
@@ -109,7 +114,7 @@ class HelpScreen(Modal[None]):
 
     def __init__(self, page: Sequence[Sequence[Chapter]], keys: Sequence[Chapter]) -> None:
         super().__init__()
-        symbols = (Chapter(f"Symbols: {each.title}", each.entries) for each in _LEGEND)
+        symbols = (Chapter(f"Symbols: {each.title}", each.entries) for each in _build_legend())
         self._text = HelpText([*one_page(page), Content(""), *_common_symbols()], [*keys, *symbols])
 
     def compose(self) -> ComposeResult:
@@ -155,8 +160,10 @@ def _common_symbols() -> Iterator[Content]:
 
 
 def key_text(binding: Binding) -> str:
-    """Its first key, as it is printed."""
+    """Return its first key, or the operator's own in its place, as it is printed."""
     key = binding.key.partition(",")[0]
+    if key in CHANGEABLE or len(key) == 1:
+        return own_key(CHANGEABLE.get(key, key))
     names = {"enter": "Enter", "escape": "Esc", "tab": "Tab", "delete": "Del"}
     return binding.key_display or names.get(key) or format_key(key)
 

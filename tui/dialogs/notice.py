@@ -15,15 +15,17 @@ from textual.events import Key
 from textual.widgets import Button
 
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from tui.dialogs.modal import Modal
 from widgets.base.content import MUTED, IndentedText
+from widgets.base.keymap import bound_key
 from widgets.base.text import escape_control
 
 Shown = tuple[Content, Collection[str]]
 """A text, and the keys that it names."""
 RENEWED_EVERY_S = 0.25
 _ADVICE = "What to do  "
-_FOLDED = "… History (4) has the whole error"
+_FOLDED = "… History ({}) has the whole error"
 
 
 class Dialog(Modal[bool]):
@@ -83,10 +85,10 @@ class Dialog(Modal[bool]):
         self.dismiss(event.button.id == "confirm")
 
     def on_key(self, event: Key) -> None:
-        if event.key == self._confirm_key:
+        if self._confirm_key and event.key == bound_key(self._confirm_key):
             event.stop()
             self.dismiss(True)
-        elif event.key in self._keys_for_below:
+        elif event.key in map(bound_key, self._keys_for_below):
             event.stop()
             self.dismiss(False)
             self.app.call_later(self.app.simulate_key, event.key)
@@ -115,7 +117,7 @@ def fold_notice(text: str, width: int, height: int) -> list[str]:
     advice_at = next((at for at, line in enumerate(lines) if line.startswith(_ADVICE)), len(lines))
     cause, rest = lines[:advice_at], lines[advice_at:]
     cause = cause[: room - min(len(rest), room // 2)]
-    return [*cause, *rest[: room - len(cause)], _FOLDED]
+    return [*cause, *rest[: room - len(cause)], _FOLDED.format(own_key("4"))]
 
 
 def _lines(text: str) -> Content:

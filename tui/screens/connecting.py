@@ -16,14 +16,15 @@ from textual.screen import Screen
 from textual.widgets import Static
 
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from backends.model.plan import SentCommand
 from tui.dialogs.notice import error_content
 from widgets.bars.keys import Key, KeyBar
 from widgets.base.content import MUTED
 from widgets.base.text import escape_control
 
-FIND = Key("colon", ":", "Find")
-RETRY, QUIT = Key("r", "r", "Try again"), Key("q", "q", "Quit")
+_WHILE_TRYING = {"q": "Quit"}
+_AFTER_FAILURE = {"r": "Try again", ":": "Find", "q": "Quit"}
 
 
 class ConnectScreen(Screen[None]):
@@ -73,7 +74,8 @@ class ConnectScreen(Screen[None]):
 
     def watch_error(self, error: VmferryError | None) -> None:
         self.set_class(error is not None, "-failed")
-        self.query_one(KeyBar).show((QUIT,) if error is None else (RETRY, FIND, QUIT))
+        labels = _WHILE_TRYING if error is None else _AFTER_FAILURE
+        self.query_one(KeyBar).show([Key(key, own_key(key), text) for key, text in labels.items()])
         name = escape_control(self._title)
         heading, text = self.query_one("#tried", Static), self.query_one("#doing", Static)
         if error is None:

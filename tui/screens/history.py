@@ -14,6 +14,7 @@ from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.journal.store import Journal
 from backends.model.errors import Refused, VmferryError
+from backends.model.keys import own_key
 from tui.messages import HistoryRequested
 from tui.screens.main import MainScreen
 from widgets.base.selection import Selection
@@ -84,7 +85,7 @@ class HistoryNavigator:
         if not isinstance(self._backend, HasHistory):
             raise Refused("this cluster has no records")
         if wanted.towards > 0:
-            raise Refused("this is the present", fix="[ goes back")
+            raise Refused("this is the present", fix=f"{own_key('[')} goes back")
         past = PastBackend(self._backend.record, wanted.at, self._backend)
         await past.open()
         return past

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import get_args
 
 from textual.binding import Binding
 
 from backends.analysis.health.problems import ProblemKind
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import LOST, Cluster
+from backends.model.keys import own_key
 from tui.action import Scope
 from tui.actions.registry import ACTIONS, SPECS
 from tui.dialogs.chapters import Chapter, Entry
@@ -138,12 +140,11 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
 
 
 _EVERYWHERE = (
-    Entry("1…5", "Tabs"),
     Entry("Tab", "Next page"),
     Entry(".", "Menu: all actions"),
     Entry(":", "Find, or stop web2"),
     Entry("/", "Filter"),
-    Entry("i", "Details (J K scroll)"),
+    Entry("i", "Details ({down} {up} scroll)"),
     Entry("n N", "Next problem"),
     Entry("A", "Mark events read"),
     Entry("[ ]", "The past: changes"),
@@ -158,16 +159,30 @@ _EVERYWHERE = (
 _NAVIGATION = ("step", "page", "end", "to_end", "cursor_", "put_back", "targets", "pick_up")
 
 
+def _list_common_keys() -> Iterator[Entry]:
+    tabs = " ".join(own_key(tab.value) for tab in Tab)
+    yield Entry("1…5" if tabs == "1 2 3 4 5" else tabs, "Tabs")
+    for entry in _EVERYWHERE:
+        keys = " ".join(map(own_key, entry.key.split()))
+        yield Entry(keys, entry.words.format(down=own_key("J"), up=own_key("K")))
+
+
+def list_view_bindings(view: type[AnyView]) -> list[Binding]:
+    """List the bindings of a `View[W]` and of its W, without building either."""
+    (widget,) = get_args(view.__orig_bases__[0])  # type: ignore[attr-defined]
+    return [*own_bindings(widget), *own_bindings(view)]
+
+
 def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
     """One page for this view; its search knows all."""
 
     def actions(title: str, *scopes: Scope) -> Chapter:
         specs = sorted(SPECS.values(), key=lambda spec: (not spec.view_key, spec.urgent))
-        entries = (Entry(s.key or s.view_key, s.label) for s in specs if s.about in scopes)
+        entries = (Entry(own_key(s.key or s.view_key), s.label) for s in specs if s.about in scopes)
         return Chapter(title, tuple(entry for entry in entries if entry.key))
 
     def keys_of(each: AnyView) -> list[Binding]:
-        return [*own_bindings(type(each.widget)), *own_bindings(type(each))]
+        return list_view_bindings(type(each))
 
     def explain(binding: Binding) -> Entry:
         spec = SPECS.get((binding.id or "").rpartition(".")[2])
@@ -176,7 +191,8 @@ def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
         return Entry(keys, binding.tooltip, other_words=words)
 
     here = (each for each in keys_of(view) if not each.action.startswith((*_NAVIGATION, "mark")))
-    marks = (Entry("x", "Mark (^a: all)") for each in keys_of(view) if each.action == "mark")
+    mark = Entry(own_key("x"), f"Mark ({own_key('ctrl+a').replace('ctrl+', '^')}: all)")
+    marks = (mark for each in keys_of(view) if each.action == "mark")
     of_vm = actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER, Scope.DOMAIN)
     page = (
         [Chapter(of_vm.title, (*of_vm.entries, *marks))],
@@ -184,7 +200,7 @@ def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
             actions("Node and cluster", Scope.NODE, Scope.CLUSTER, Scope.ANY),
             Chapter(view.TITLE, tuple(Entry(key_text(each), each.description) for each in here)),
         ],
-        [Chapter("Everywhere", _EVERYWHERE)],
+        [Chapter("Everywhere", tuple(_list_common_keys()))],
     )
     bound = {
         "Keys everywhere": [*KEYS, *own_bindings(type(view.app))],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from textual.content import Content
 
+from backends.model.keys import own_key
 from backends.operations.reboot.progress import name_with_verb
 from tui.actions.live_dialog import countdown
 from tui.dialogs.notice import Dialog, Shown
@@ -16,7 +17,8 @@ GOES_ON = (
     "vmferry cleans up at its next start."
 )
 _PREVENT = (
-    "To prevent the reboot, stay and press D to finish or guard the migration, or a to abort it."
+    "To prevent the reboot, stay and press {finish} to finish or guard the migration, "
+    "or {abort} to abort it."
 )
 
 
@@ -26,11 +28,11 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
     late = (vm for vm, forecast in controller.migration_warnings.forecasts.items() if forecast.bad)
     lines = [line for vm in late if (line := countdown(cluster, vm))]
     if lines and not controller.runner.read_only:
-        lines += [styled(_PREVENT)]
+        lines += [styled(_PREVENT.format(finish=own_key("D"), abort=own_key("a")))]
     if off := controller.reboot.list_left_off(cluster):
         lines += [
             styled(f"✖ {name_with_verb(off)} still OFF.", Tone.BAD),
-            styled("Stay and press Z to resume or cancel the rolling reboot."),
+            styled(f"Stay and press {own_key('Z')} to resume or cancel the rolling reboot."),
         ]
     if lines and under_way:
         lines += [Content("")]
@@ -50,7 +52,8 @@ def explain_no_switch(controller: Controller) -> Content | None:
 def quit_dialog(controller: Controller) -> Dialog:
     def current() -> Shown:
         lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]
-        return Content("\n").join([*lines, styled("Press q again to quit.")]), ("D", "a")
+        again = styled(f"Press {own_key('q')} again to quit.")
+        return Content("\n").join([*lines, again]), ("D", "a")
 
     text, keys = current()
     return Dialog(

@@ -7,6 +7,7 @@ from functools import partial
 
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from backends.operations.failback import find_returns
 from backends.operations.former_vms import FormerVMs, find_former_vms, wait_for_failover
 from tui.session.runner import ActionRunner
@@ -73,6 +74,8 @@ class FailbackService:
         ui.redraw()
         if is_news and vms:
             which = f"{len(vms)} VMs" if vms[1:] else vms[0]
-            ui.notify(f"{node} is back. Press b to return {which}.", timeout_s=_NOTICE_S)
+            ui.notify(
+                f"{node} is back. Press {own_key('b')} to return {which}.", timeout_s=_NOTICE_S
+            )
         elif is_news and former.doubt:
             self._runner.warn(f"{node} is back, but {former.describe_doubt()}.")

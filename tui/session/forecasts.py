@@ -8,6 +8,7 @@ from backends.analysis.health.events import Event
 from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copy
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.timeline import Severity
 from backends.operations.rescue.recovery import is_protected
 from tui.session.runner import ActionRunner
@@ -41,7 +42,8 @@ class MigrationWarnings:
         if (barred := unprotected(cluster, known)) is None:
             return
         self._runner.ui.notify(
-            f"{vm} can be neither guarded nor aborted: {barred.option}. D allows a pause.",
+            f"{vm} can be neither guarded nor aborted: {barred.option}. "
+            f"{own_key('D')} allows a pause.",
             severity="warning",
             timeout_s=min(20, migration.deadline_s or 20),  # it must not outlive the copy
         )

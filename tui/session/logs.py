@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from backends.logs.merge import FoldedLine, LogFilter, MergedLog, fold
+from backends.model.keys import own_key
 from backends.model.logs import Level, LogRequest, Source
 from backends.model.replace import replace
 from backends.model.text import moment_text
@@ -198,4 +199,4 @@ class LogService:
         since = moment_text(self._since, self._clock())
         period = f"since {since}" if self.moment is None else f"in this period, from {since}"
         lines = "No line" if self.only == LogFilter() else "No line matches"
-        return f"{lines} {period}. Press - to read further back."
+        return f"{lines} {period}. Press {own_key('-')} to read further back."

@@ -9,6 +9,7 @@ from backends.analysis.health.power import RETRY_KEY, START_KEY
 from backends.analysis.power.text import KEEP_STORAGE_ON, list_stages
 from backends.model.checklist import Status
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.power import Power, PowerState
 from backends.model.replace import replace
 from backends.model.text import duration_text
@@ -46,7 +47,8 @@ class PowerService:
 
     def stop_start(self) -> None:
         if self._is_start and self.action is not None:
-            text = f"The start was stopped. What runs keeps running; {START_KEY} continues it."
+            key = own_key(START_KEY)
+            text = f"The start was stopped. What runs keeps running; {key} continues it."
             self._runner.interrupt(self.action, partial(self._runner.warn, text))
 
     def list_awaited(self, cluster: Cluster) -> list[str]:

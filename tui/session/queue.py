@@ -7,6 +7,7 @@ from functools import partial
 
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused, VmferryError
+from backends.model.keys import own_key
 from backends.model.plan import Verdict
 from backends.operations.core.steps import STUCK_AFTER_S
 from backends.operations.core.waiter import Waiter
@@ -39,10 +40,15 @@ class QueueService:
         """Why moves cannot be added now; `alone`: why nothing else may start."""
         state = self.state
         if alone and state is not None and (not state.finished or self._takes_more):
-            return f"a queue of {len(state.items)} is running: press t to see or stop it"
+            return (
+                f"a queue of {len(state.items)} is running: press {own_key('t')} to see or stop it"
+            )
         for action in self._runner.under_way:
             if action.whole_node:
-                return f"vmferry is {action.what}: wait until that ends; press t to see the queue"
+                return (
+                    f"vmferry is {action.what}: wait until that ends; "
+                    f"press {own_key('t')} to see the queue"
+                )
         return None
 
     def objection_to_change(self, names: Collection[str]) -> str | None:
@@ -89,7 +95,9 @@ class QueueService:
                 self._queue.add(moves, path)
                 self._runner.join(action, self._host)
                 self._runner.track_moves(self._host, proposal)
-                self._runner.warn("Waiting for earlier moves. Press t to see the queue.", "Queued")
+                self._runner.warn(
+                    f"Waiting for earlier moves. Press {own_key('t')} to see the queue.", "Queued"
+                )
                 return
             queue = MoveQueue(self._runner.backend, moves, path, advised=self._advised)
         except VmferryError as error:
@@ -98,7 +106,8 @@ class QueueService:
         if migrating := [migration.vm for migration in self._runner.backend.cluster.migrations]:
             have = "have" if len(migrating) > 1 else "has"
             self._runner.warn(
-                f"Waiting until {', '.join(migrating)} {have} arrived. Press t to see the queue.",
+                f"Waiting until {', '.join(migrating)} {have} arrived. "
+                f"Press {own_key('t')} to see the queue.",
                 "Queued",
             )
         self._host = action

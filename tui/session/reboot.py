@@ -13,6 +13,7 @@ from backends.aio.race import cancel
 from backends.journal.store import Note
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
 from backends.operations.core.run import Run
@@ -142,7 +143,7 @@ class RebootService:
             finally:
                 await cancel(running)
             if running.cancelled():
-                run.say(Stage.DONE, "the rolling reboot is stopped; Z continues it")
+                run.say(Stage.DONE, f"the rolling reboot is stopped; {own_key('Z')} continues it")
             elif (error := running.exception()) is not None:
                 if isinstance(error, VmferryError) and error.fix:
                     error.fix = _with_keys(error.fix)
@@ -173,6 +174,10 @@ class RebootService:
 def _with_keys(text: str) -> str:
     """The board's keys in place of the commands that go on."""
     both = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
-    text = text.replace(AFTER_FAILED_UPDATE, "press Z to repeat or skip the update, or to give up")
-    text = text.replace(both, "press Z to resume or cancel it")
-    return text.replace(f"`{GO_ON}`", "Z").replace(f"`{GIVE_UP}`", "cancel it with Z")
+    text = text.replace(
+        AFTER_FAILED_UPDATE, f"press {own_key('Z')} to repeat or skip the update, or to give up"
+    )
+    text = text.replace(both, f"press {own_key('Z')} to resume or cancel it")
+    return text.replace(f"`{GO_ON}`", own_key("Z")).replace(
+        f"`{GIVE_UP}`", f"cancel it with {own_key('Z')}"
+    )

@@ -7,6 +7,7 @@ from textual.content import Content
 
 from backends.logs.merge import FoldedLine, LogFilter
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from tui.session.logs import LogSubject
@@ -75,7 +76,7 @@ class LogsView(View[LogView]):
         names = (
             only.vm and f"VM {only.vm}",
             only.node and f"node {only.node}",
-            only.source and f"o {only.source.value} only",
+            only.source and f"{own_key('o')} {only.source.value} only",
         )
         return (*super().filters, *filter(None, names))
 

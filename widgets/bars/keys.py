@@ -11,6 +11,7 @@ from textual.reactive import reactive
 from textual.widget import Widget
 
 from widgets.base.content import styled
+from widgets.base.keymap import bound_key
 from widgets.base.marks import Tone
 
 _GAP = 2
@@ -19,7 +20,7 @@ _ALWAYS = 4
 
 
 class Key(Struct, frozen=True):
-    """`key` as Textual names it, `shown` as it is printed."""
+    """`key`: the default, as Textual names it. `shown`: the operator's key, as it is printed."""
 
     key: str
     shown: str
@@ -67,6 +68,6 @@ class KeyBar(Widget):
         for key in keys:
             width = key.content.cell_length
             if 0 <= x < width:
-                self.app.simulate_key(key.key)
+                self.app.simulate_key(bound_key(key.key))
                 return
             x -= width + _GAP

@@ -18,6 +18,7 @@ from backends.analysis.states import SILENT, presence
 from backends.audit.text import summary, why_no_failover
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
+from backends.model.keys import own_key
 from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
 from widgets.bars.clock import CLOCK_CELLS
@@ -232,7 +233,7 @@ class StatusLine(Widget):
     def _more_lines(self) -> Iterator[Content]:
         if self.paused_since is not None:
             since = moment_text(self.paused_since, self._clock())
-            text = f"‖ The display has been paused since {since}. Press p to resume."
+            text = f"‖ The display has been paused since {since}. Press {own_key('p')} to resume."
             yield Content.styled(text, "$warning")
         if self.cluster and self.cluster.history_position:
             yield _where_in_the_past(self.cluster.history_position)
@@ -275,7 +276,9 @@ def _steps(health: Health) -> tuple[Step, ...]:
 
 def _next(steps: Sequence[Step]) -> Content:
     words = (
-        Content.assemble(styled(step.text), (f" ({step.key})" if step.key else "", "bold $primary"))
+        Content.assemble(
+            styled(step.text), (f" ({own_key(step.key)})" if step.key else "", "bold $primary")
+        )
         for step in steps
     )
     return Content.assemble(("→ ", "bold $primary"), Content("; ").join(words))
@@ -293,7 +296,7 @@ def _where_in_the_past(then: HistoryPosition) -> Content:
     return Content.assemble(
         (f"◀ As it was {day} {clock_text(then.at)}", "bold $warning"),
         (f"  {after}{standing}", "$warning"),
-        ("  [ ] { } step  Esc: now", MUTED),
+        (f"  {' '.join(map(own_key, '[]{}'))} step  Esc: now", MUTED),
     )
 
 

@@ -13,6 +13,7 @@ from textual.reactive import reactive
 from textual.style import Style
 from textual.widget import Widget
 
+from backends.model.keys import own_key
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
@@ -32,7 +33,9 @@ class Label(NamedTuple):
     key: str = ""
 
     def content(self, *, counted: bool) -> Content:
-        text = Content.assemble(styled(self.key and f"{self.key} ", Tone.ACCENT), self.title)
+        text = Content.assemble(
+            styled(self.key and f"{own_key(self.key)} ", Tone.ACCENT), self.title
+        )
         if self.is_current:
             text = Content.styled(text.plain, "bold reverse" if self.key else "bold underline")
         if counted and self.badge is not None:

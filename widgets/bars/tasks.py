@@ -11,7 +11,9 @@ from textual.reactive import reactive
 from textual.style import Style
 from textual.widget import Widget
 
+from backends.model.keys import own_key
 from widgets.base.content import styled
+from widgets.base.keymap import bound_key
 from widgets.base.lines import Span
 from widgets.base.marks import Tone
 from widgets.base.text import gauge_parts
@@ -68,12 +70,12 @@ class TaskPanel(Widget):
         if event.y < len(self.tasks) and (vm := self.tasks[event.y].vm) is not None:
             await self.run_action(f"screen.go_to_vm({vm!r})")
         if key := event.style.meta.get("key"):
-            self.app.simulate_key(key)
+            self.app.simulate_key(bound_key(key))
 
 
 def _line(task: Task, width: int, title_cells: int) -> Content:
     keys = Content("").join(
-        Content.assemble("  ", (key, "bold $primary"), f" {label}").stylize(
+        Content.assemble("  ", (own_key(key), "bold $primary"), f" {label}").stylize(
             Style.from_meta({"key": key})
         )
         for key, label in task.keys

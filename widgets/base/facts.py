@@ -9,6 +9,7 @@ from textual.content import Content
 from backends.analysis.health.problems import Problem, ProblemKind
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Fencing
 from backends.model.fencings import get_local_time
+from backends.model.keys import own_key
 from backends.model.text import UNKNOWN, moment_text
 from widgets.base.content import MUTED, heading, styled
 from widgets.base.marks import GRADE_MARKS, Tone
@@ -61,5 +62,5 @@ def field(label: str, value: int | str | None) -> Content:
 
 
 def keyed(key: str, what: str) -> Content:
-    """A key and what it does."""
-    return Content.assemble((f"{key:>3} ", "bold $primary"), styled(what))
+    """Show the key that has this default, and what it does."""
+    return Content.assemble((f"{own_key(key):>3} ", "bold $primary"), styled(what))

@@ -8,6 +8,7 @@ from textual.message import Message
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.plan import Verdict
 from widgets.base.selection import Selection
 from widgets.board import drag, messages
@@ -175,7 +176,8 @@ class BoardController:
     def complain(self) -> None:
         """Post why the selected card cannot be moved."""
         if (domain := self.selection.domain) is not None:
-            reason = f"{domain} has no resource, so Pacemaker cannot move it. I adopts it."
+            reason = f"{domain} has no resource, so Pacemaker cannot move it."
+            reason += f" {own_key('I')} adopts it."
             self._say(messages.Unmovable(domain, reason))
         self.sources(filter(None, [self.selection.vm]), complain=True)
 

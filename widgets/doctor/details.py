@@ -10,6 +10,7 @@ from textual.content import Content
 
 from backends.doctor.text import by_what_was_seen, first_fix_lines
 from backends.model.findings import TROUBLE, Finding, Report
+from backends.model.keys import own_key
 from backends.model.text import moment_text
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import keyed
@@ -86,7 +87,7 @@ def _seen_lines(findings: Sequence[Finding], *, with_check: bool) -> Iterator[Co
     ]
     yield from islice(lines, MOST_SEEN)
     if len(lines) > MOST_SEEN:
-        more = f"and {len(lines) - MOST_SEEN} more: v shows them for one VM"
+        more = f"and {len(lines) - MOST_SEEN} more: {own_key('v')} shows them for one VM"
         yield styled(more, Tone.MUTED)
 
 
@@ -102,7 +103,7 @@ def _fixes(entry: Entry, report: Report, waits: frozenset[str]) -> Iterator[Cont
         elif str(own) in waits:
             mark = styled(f"{WAITS.glyph} ", WAITS.tone)
         else:
-            mark = Content.styled("f ", "bold $primary")
+            mark = Content.styled(f"{own_key('f')} ", "bold $primary")
         yield Content.assemble(mark, styled(str(line), Tone.TEXT if own is None else Tone.ACCENT))
     if left_out:
         more = f"  and {left_out} more like these: Enter opens the list"

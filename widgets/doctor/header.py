@@ -14,6 +14,7 @@ from textual.widget import Widget
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
 from backends.doctor.text import total, verdict
 from backends.model.findings import TROUBLE, Finding, State
+from backends.model.keys import own_key
 from backends.model.text import duration_text, moment_text
 from widgets.base.content import styled
 from widgets.base.marks import MARKS, MOBILITY_MARKS, Tone
@@ -90,7 +91,7 @@ class DoctorHead(Widget):
             at = f"examined {moment_text(found.at, self._clock())}, {self._age(found.at)} ago"
             yield styled(at, Tone.MUTED)
         elif not found.failed:
-            yield styled("not examined yet: press r", Tone.MUTED)
+            yield styled(f"not examined yet: press {own_key('r')}", Tone.MUTED)
 
     def _more(self) -> Iterator[Content]:
         found = self.found
@@ -98,7 +99,7 @@ class DoctorHead(Widget):
             yield styled(f"✖ not examined: {found.failed}", Tone.BAD)
         if found.stale_since is not None and found.running_since is None:
             since = moment_text(found.stale_since, self._clock())
-            text = f"⚠ the configuration changed at {since}: press r to examine again"
+            text = f"⚠ the configuration changed at {since}: press {own_key('r')} to examine again"
             yield styled(text, Tone.WARN)
         if found.before is not None and (found.new or found.gone):
             counts = {"new": len(found.new), "resolved": found.gone}

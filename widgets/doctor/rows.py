@@ -10,6 +10,7 @@ from backends.doctor.advice import FRESH_S
 from backends.doctor.text import group_findings, place, places
 from backends.doctor.throttle import pause_after
 from backends.model.findings import TROUBLE, Finding, Report, State
+from backends.model.keys import own_key
 from widgets.base.marks import MARKS, Mark, Tone
 from widgets.base.table import Cell, Row
 from widgets.base.text import cut, escape_control
@@ -223,7 +224,7 @@ def _fix(entry: Entry, found: Examination) -> Cell:
     own = entry.commands(found.report) if found.report is not None else ()
     if own:
         waits = found.waits.issuperset(own)
-        return Cell(WAITS.glyph, WAITS.tone) if waits else Cell("f", Tone.ACCENT)
+        return Cell(WAITS.glyph, WAITS.tone) if waits else Cell(own_key("f"), Tone.ACCENT)
     typed = entry.state in TROUBLE and any(finding.fixes for finding in entry.findings)
     return Cell("→" if typed else "", Tone.MUTED)
 

@@ -19,6 +19,7 @@ from textual.widgets import Static
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
 from backends.doctor.text import fix_lines
 from backends.model.findings import TROUBLE, Report
+from backends.model.keys import own_key
 from backends.model.replace import replace
 from widgets.base.table import KeyedTable
 from widgets.doctor.details import details
@@ -230,7 +231,11 @@ class DoctorView(Vertical):
             self.post_message(self.Useless(f"nothing to fix: it is {entry.state.value}"))
         elif not entry.fixable(report):
             lines = [str(line) for line in fix_lines(report, entry.findings)]
-            said = [_NOT_OURS, *lines] if lines else [_NO_FIX, entry.findings[0].why]
+            said = (
+                [_NOT_OURS.format(own_key("y")), *lines]
+                if lines
+                else [_NO_FIX, entry.findings[0].why]
+            )
             self.post_message(self.Useless("\n".join(said)))
         else:
             self.post_message(self.FixWanted(replace(report, findings=entry.findings)))
@@ -250,7 +255,7 @@ class DoctorView(Vertical):
             self.post_message(self.CallOffWanted(entry.waiting))
 
 
-_NOT_OURS = "vmferry does not apply this fix. Do it yourself; y copies it:"
+_NOT_OURS = "vmferry does not apply this fix. Do it yourself; {} copies it:"
 """The commands follow: the notice covers them."""
 _NO_FIX = "no command fixes this"
 

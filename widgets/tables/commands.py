@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from textual.content import Content
 
+from backends.model.keys import own_key
 from backends.model.plan import Excerpt, SentCommand
 from backends.model.text import bytes_text, moment_text
 from widgets.base.content import heading, styled
@@ -13,8 +14,6 @@ from widgets.base.facts import field
 from widgets.base.marks import Tone
 from widgets.base.table import Cell, KeyedTable, Row
 from widgets.base.text import escape_control
-
-_NOTHING = (*[Cell("")] * 5, Cell("Nothing was changed. d shows reads.", Tone.MUTED))
 
 
 class CommandList(KeyedTable):
@@ -31,7 +30,9 @@ class CommandList(KeyedTable):
 
     def show_commands(self, commands: Sequence[SentCommand], now: float) -> None:
         """Draw these, oldest first."""
-        self.show({str(sent.number): _row(sent, now) for sent in commands} or {"": _NOTHING})
+        hint = Cell(f"Nothing was changed. {own_key('d')} shows reads.", Tone.MUTED)
+        nothing = (*[Cell("")] * 5, hint)
+        self.show({str(sent.number): _row(sent, now) for sent in commands} or {"": nothing})
 
 
 def _row(sent: SentCommand, now: float) -> Row:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from textual.content import Content
 
 from backends.analysis.moves.queue import ItemState, QueueItem, QueueState
+from backends.model.keys import own_key
 from backends.model.text import bytes_text, duration_text, percent_text
 from widgets.base.content import styled
 from widgets.base.marks import Mark, Tone
@@ -18,7 +19,7 @@ MARKS = {
     ItemState.FAILED: Mark("✖", "failed", Tone.BAD),
     ItemState.SKIPPED: Mark("⊘", "left out", Tone.WARN),
 }
-NOTHING = "No queue: mark VMs with x and drop them together, or press e on a node."
+NOTHING = "No queue: mark VMs with {mark} and drop them together, or press {evacuate} on a node."
 
 
 class QueueTable(KeyedTable):
@@ -45,7 +46,7 @@ class QueueTable(KeyedTable):
 def summary(state: QueueState | None) -> Content:
     """The state of the queue in a line."""
     if state is None:
-        return styled(NOTHING, Tone.MUTED)
+        return styled(NOTHING.format(mark=own_key("x"), evacuate=own_key("e")), Tone.MUTED)
     done, running = len(state.having(ItemState.DONE)), len(state.having(ItemState.RUNNING))
     waiting = len(state.having(ItemState.QUEUED))
     counts = f"{done} of {len(state.items)} done, {running} running, {waiting} waiting"

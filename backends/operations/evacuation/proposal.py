@@ -16,6 +16,7 @@ from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.keys import own_key
 from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -294,7 +295,7 @@ async def _run(
 def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:
     node = cluster.node(intent.node)
     if node is None or not node.standby:
-        why = f"{intent.node} is not in standby; b on the board moves its VMs back"
+        why = f"{intent.node} is not in standby; {own_key('b')} on the board moves its VMs back"
         return replace(past, why_not=why)
     return replace(past, standby=node.name)
 
