@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from backends.analysis.hosts import why_cannot_host, why_no_libvirt, why_start_fails
 from backends.analysis.op_history import places
-from backends.model.cluster import LOST, Cluster
+from backends.model.cluster import LOST, VM, Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.text import all_of, some_of
 
@@ -15,6 +15,8 @@ INTERRUPTING = frozenset(
     {ActionKind.MOVE, ActionKind.RESTART, ActionKind.STOP, ActionKind.RECOVER, ActionKind.FENCE}
 )
 """The actions on a resource that end its guest."""
+_ENOUGH_TO_SHUT_DOWN_S = 55.0
+"""What a guest has with the shortest stop timeout that the doctor accepts."""
 
 
 def stops_guest(cluster: Cluster, action: Action) -> bool:
@@ -71,6 +73,13 @@ def why_migration_fails(cluster: Cluster, action: Action) -> str | None:
         or why_no_libvirt(cluster, action.source)
         or why_no_libvirt(cluster, action.target)
     )
+
+
+def has_time_to_shut_down(vm: VM | None) -> bool:
+    """Return whether the stop timeout is known to be long enough for an ordinary guest."""
+    if vm is None or vm.shutdown_limit_s is None:
+        return False
+    return vm.shutdown_limit_s >= _ENOUGH_TO_SHUT_DOWN_S
 
 
 def limits_of(cluster: Cluster, stopped: Iterable[str]) -> Iterator[str]:

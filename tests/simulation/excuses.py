@@ -49,7 +49,7 @@ class Limit(StrEnum):
     STALE_START = "A guest that died with its newest data starts on older data"
     TIED_MIGRATION = "A failed migration can stop a VM that moves along"
     STANDBY = "A standby does not wait for a failed migration"
-    ABANDONED_HOLD = "An abandoned hold keeps a dead guest down"
+    ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     FAILED_MOVE = "A recovery removes the constraint of the failed move"
     PIN = "A constraint can stay after a failure"

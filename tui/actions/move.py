@@ -231,12 +231,12 @@ async def _preview_drops(
 
 
 def protection_switch(
-    choices: Choices, vms: Sequence[VM], *, is_protected: bool = False
+    choices: Choices, vms: Sequence[VM], *, is_protected: bool
 ) -> Iterator[Switch]:
-    """`is_protected`: whether all of them have it for this move anyway."""
-    if protections(vms):
-        switch = choices.switch("protect", "b", "keep the protection (on-fail=block) afterwards")
-        yield replace(switch, is_detail=is_protected)
+    """Offer `on-fail=block` only if a failed migration would otherwise restart a guest."""
+    is_needed = "protect" in choices or not is_protected
+    if is_needed and protections(vms):
+        yield choices.switch("protect", "b", "set on-fail=block first, and keep it")
 
 
 def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:

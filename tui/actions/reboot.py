@@ -94,7 +94,7 @@ class _Draft:
         if undecided:
             vms = f"{len(undecided)} VMs" if undecided[1:] else undecided[0]
             yield self._either("restart", "shut down", "r", f"restart {vms} elsewhere")
-            yield self._either("shut down", "restart", "w", "or shut down during the turn")
+            yield self._either("shut down", "restart", "w", "or shut down meanwhile")
         yield self.options.switch(Pause.BEFORE, "p", "pause when a node is empty")
         yield self.options.switch(Pause.AFTER, "e", "pause when it is back")
         update = self.options.switch("update", "u", "run an update command")

@@ -308,7 +308,7 @@ class ConfirmDialog(Modal[Then]):
 
     async def _show_switches(self) -> None:
         place, switches = self.query_one("#switches"), self._switches()
-        shown = [self._is_offered(each) and each.node is None for each in switches]
+        shown = [each.node is None for each in switches]
         place.display = any(shown)
         place.styles.max_height = _CHECKBOXES_IN_SIGHT
         self._table_state.checkboxes = min(sum(shown), _CHECKBOXES_IN_SIGHT)
@@ -321,9 +321,6 @@ class ConfirmDialog(Modal[Then]):
             box.display = is_shown
             head = f"[{'x' if switch.on else ' '}] {self._key_label(switch.key):<2} "
             box.update(styled(head, Tone.STRONG) + styled(switch.text))
-
-    def _is_offered(self, switch: Switch) -> bool:
-        return switch.on or self._shows_details or not switch.is_detail
 
     def _answer(self) -> Answer | None:
         """The answer that Enter would confirm now."""
@@ -400,7 +397,6 @@ class ConfirmDialog(Modal[Then]):
     @on(Button.Pressed, "#details")
     async def action_details(self) -> None:
         self._shows_details = not self._shows_details
-        await self._show_switches()
         await self._show_answer()
 
     def _switches(self) -> tuple[Switch, ...]:
@@ -411,7 +407,7 @@ class ConfirmDialog(Modal[Then]):
         proposal was on the screen."""
         if key.key == "ctrl+u" and isinstance(self.focused, Input) and self.focused.value:
             return False  # It erases a mistyped word, as in a shell, and turns no option.
-        for switch in filter(self._is_offered, self._switches()):
+        for switch in self._switches():
             if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
                 self._turn(switch)
                 return True

@@ -133,8 +133,6 @@ class Switch:
     on: bool
     turn: Then = field(compare=False)
     """Turns it on or off for the next proposal."""
-    is_detail: bool = False
-    """Whether it is shown only with the details, or when it is on."""
     node: str | None = None
     """The node in whose row of the plan it stands."""
     ask: Callable[[Replan], None] | None = field(default=None, compare=False)

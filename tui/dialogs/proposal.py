@@ -150,7 +150,7 @@ def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
 
 def _table(overview: Overview) -> Iterator[Line]:
     if overview.rows or overview.nodes:
-        turns = (f"{each.node} {each.text or 'has its turn'}" for each in overview.nodes)
+        turns = (f"{each.node} {each.text or 'is emptied'}" for each in overview.nodes)
         text = "\n".join((*sorted(map(describe_row, overview.rows)), *turns))
         yield Table(Content(text), overview=overview)
 

@@ -22,7 +22,7 @@ def judge_holds(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(
                 Grade.WARNING,
                 ProblemKind.STATE,
-                f"{record.resource} is held in maintenance mode by an operation of {record.by} "
+                f"{record.resource} is kept in maintenance mode by an operation of {record.by} "
                 f"that has made no progress for over {IDLE_MINUTES} minutes",
                 vm.id if vm else None,
                 fault=f"operation {record.run}",

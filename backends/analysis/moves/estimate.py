@@ -196,8 +196,7 @@ def estimate_text(estimate: Estimate) -> str:
         return f"no forecast for {vm}: virsh's {estimate.option} {_UNPREDICTABLE[estimate.option]}"
     if estimate.copied_bytes is None:
         return f"no forecast for {vm}: the size of its memory is not known"
-    why = "" if estimate.is_busy else "; no earlier migration shows how long that takes"
-    return f"{vm} has up to {bytes_text(estimate.copied_bytes)} to copy{why}"
+    return f"{vm} has up to {bytes_text(estimate.copied_bytes)} to copy"
 
 
 def busy_text(busy: Sequence[Estimate]) -> str:

@@ -55,7 +55,8 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
         commands = pin_restart(cluster, commands, change.pinned)
     hazard = spec.hazard.format(change.name)
     warning = warning_of(cluster, change)
-    is_final = spec.no_undo and not change.undo
+    is_obvious = change.kind is ChangeKind.RESTART  # Nobody expects to undo a reboot.
+    is_final = spec.no_undo and not change.undo and not is_obvious
     asked = change.vm if spec.stops_guest else None  # its stop needs no reason
     told = [replace(a, reason=None) if a.resource == asked else a for a in predicted.actions]
     effects = describe_actions(cluster, told)

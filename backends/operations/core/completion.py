@@ -20,7 +20,12 @@ from backends.analysis.moves.risks import (
 )
 from backends.analysis.pauses import warn_of_pauses
 from backends.analysis.preconditions import unprotected
-from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
+from backends.analysis.stops import (
+    has_time_to_shut_down,
+    limits_of,
+    stopped_guests,
+    why_migration_fails,
+)
 from backends.audit.impact import audit_moves
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
@@ -281,16 +286,10 @@ def _describe_total(proposal: AnyProposal) -> Iterator[str]:
     else:
         size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
         rest = ", there and back" if proposal.in_turns else ""
-        is_timed = all(each.is_busy or each.expected_s is not None for each in forecasts)
-        why = (
-            ""
-            if is_timed or proposal.in_turns
-            else "; no earlier migration shows how long that takes"
-        )
-        yield f"the migrations have up to {size} to copy{rest}{why}"
+        yield f"the migrations have up to {size} to copy{rest}"
 
 
-_TUNED_LATER = "in its turn, each migration gets a timeout and options that fit its guest then"
+_TUNED_LATER = "each migration gets a timeout and options that fit its guest when it begins"
 
 
 async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Command, ...]:
@@ -367,9 +366,12 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
     # A shutdown of the cluster resumes paused guests, and judges their time itself.
     stopped = () if draft.stops_cluster else draft.stopped
+    shut_down = [vm for vm in stopped if vm not in draft.powered_off]
+    hurried = [vm for vm in shut_down if not has_time_to_shut_down(cluster.vm(vm))]
+    ordinary_limits = limits_of(cluster, (vm for vm in shut_down if vm not in hurried))
     warnings = (
         *warn_of_pauses(cluster, targets, stopped),
-        *limits_of(cluster, (vm for vm in stopped if vm not in draft.powered_off)),
+        *limits_of(cluster, hurried),
         *filter(None, (why_start_fails(cluster, action) for action in actions)),
         *(
             f"the migration of {action.resource} is expected to fail: {why}"
@@ -380,7 +382,11 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         *warn_of_unknown(cluster, actions),
         *(risk for risk in risks(cluster, live, targets) if risk not in standing),
     )
-    return replace(draft, warnings=(*warnings, *draft.warnings), risks=(*draft.risks, *standing))
+    return replace(
+        draft,
+        warnings=(*warnings, *draft.warnings),
+        risks=(*draft.risks, *ordinary_limits, *standing),
+    )
 
 
 async def _add_losses(draft: Proposal[P]) -> Proposal[P]:

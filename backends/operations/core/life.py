@@ -71,4 +71,6 @@ class SignOfLife:
         try:
             await self._backend.show_life(self.run, is_running=is_running)
         except VmferryError as error:
-            logging.warning("no heartbeat for %s: %s", self.run, error)
+            logging.warning(
+                "cannot tell the cluster that operation %s still runs: %s", self.run, error
+            )

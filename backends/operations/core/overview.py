@@ -44,14 +44,13 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
     targets |= {each.node for each in memory if each.while_empty}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)
+    needs_memory = not proposal.stops_cluster and any(row.target for row in rows)
     listed = {row.vm for row in rows}
     is_steered = all(each.vm in busy for each in proposal.safeguards.forecasts if each.is_busy)
     folded = [busy_text([*busy.values()])] if busy and is_steered else []
     return replace(
         proposal,
-        overview=Overview(
-            rows, proposal.node_rows, memory, shows_memory=not proposal.stops_cluster
-        ),
+        overview=Overview(rows, proposal.node_rows, memory, shows_memory=needs_memory),
         overfilled=tuple(dict.fromkeys((*proposal.overfilled, *overfilled))),
         effects=(
             *_name_bystanders(proposal),

@@ -72,7 +72,10 @@ def _find_risks(
             is_safe = not guest.nodes or guest.maintenance or guest.id in held
             is_companion = safeguards.of(guest.id) is not None
             if not is_safe and not is_companion:
-                yield Risk(each.vm, guest.id), f"{guest.id} depends on it, and cannot be held"
+                yield (
+                    Risk(each.vm, guest.id),
+                    f"{guest.id} depends on it, and cannot be put into maintenance mode",
+                )
     for companions in safeguards.companions:
         for vm, other in companions.losses:
             yield Risk(vm, other), f"{other} depends on it, and migrates too"

@@ -76,6 +76,12 @@ class Progress(Struct, frozen=True):
     """When the wait that it reports will end at the latest, by `time.monotonic`."""
 
     @property
+    def is_routine_command(self) -> bool:
+        """Return whether it reports a command that only prepares, sends or tidies up a move or
+        another step."""
+        return self.is_command and self.stage in (Stage.PREPARING, Stage.MOVING, Stage.CLEARING)
+
+    @property
     def line(self) -> str:
         """Return the text for an operator, who must not take a command's purpose for an order."""
         if self.is_output:

@@ -55,7 +55,6 @@ class MoveOptions(Struct, frozen=True):
 
 MoveProposal = Proposal[MoveOptions]
 _PLAIN = MoveOptions()
-_QUEUED = "The moves are queued. The queue stops at the first failure."
 _PARALLEL = "only VMs that would survive a failed migration move in parallel"
 
 
@@ -177,7 +176,6 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
         actions=tuple(action for verdict in verdicts for action in verdict.actions),
         verdicts=tuple(verdicts),
         version=verdicts[0].version,
-        effects=(*blank.effects, *([Remark(_QUEUED)] if len(vms) > 1 else ())),
         rows=tuple(row for row in blank.rows if row.target or row.vm not in targets),
         given_room=frozenset(vm for vm, node in targets.items() if node in freed),
         risks=(_PARALLEL,) if len(vms) > 1 else (),

@@ -6,10 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.stops import limits_of
+from backends.analysis.stops import has_time_to_shut_down, limits_of
 from backends.model.cluster import Cluster
 from backends.model.plan import Command
-from backends.model.shutdown import START_CLUSTER
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.core.proposal import Level, Remark
 from backends.operations.power.checks import list_active_services
@@ -18,9 +17,6 @@ from backends.operations.power.obstacles import Survey
 from backends.operations.power.options import Depth, ShutdownOptions
 from backends.operations.power.reach import EarlyEnd, Kind, Obstacle, find_early_end
 from backends.operations.power.timetable import make_timetable
-
-_ENOUGH_TO_SHUT_DOWN_S = 55.0
-"""What a guest has with the shortest stop timeout that the doctor accepts."""
 
 
 class ShutdownPlan(Struct, frozen=True):
@@ -102,8 +98,6 @@ def describe_steps(
             yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
     if order:
         yield f"vmferry powers off {all_of(order)}"
-    if plan.can_write:
-        yield f"the cluster remembers what ran where, for `{START_CLUSTER}`"
 
 
 def describe_time(plan: ShutdownPlan) -> Iterator[str]:
@@ -129,10 +123,9 @@ def list_warnings(cluster: Cluster, plan: ShutdownPlan, stopped: Sequence[str]) 
     within_s = plan.options.within_s
     hurried = []
     for vm in filter(None, map(cluster.vm, stopped)):
-        limit_s = vm.shutdown_limit_s
-        is_short = limit_s is None or limit_s < _ENOUGH_TO_SHUT_DOWN_S
+        is_short = not has_time_to_shut_down(vm)
         # A deadline replaces the stop timeouts, but not force_stop.
-        if limit_s == 0 or (is_short and within_s is None):
+        if vm.shutdown_limit_s == 0 or (is_short and within_s is None):
             hurried.append(vm.id)
     yield from limits_of(cluster, hurried)
     if within_s is not None and plan.duration is not None:

@@ -334,7 +334,7 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
         yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
-        yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")
+        yield Remark(f"also stopped on each node while it is in standby: {', '.join(others)}")
 
 
 def _list_stages(reboot: RollingReboot) -> Iterator[str]:

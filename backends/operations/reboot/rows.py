@@ -19,7 +19,7 @@ def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
     for turn in plan.turns:
         yield NodeRow(turn.node, "")
     for node in plan.later:
-        yield NodeRow(node, "is planned when its turn comes")
+        yield NodeRow(node, "is planned just before it is emptied")
 
 
 def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:

@@ -306,7 +306,7 @@ class Pilot:
 
         async def check() -> Sequence[Action]:
             if holds != self._list_futile_holds(self.run.cluster):
-                raise Refused("other holds are concerned by now")
+                raise Refused("the resources in maintenance mode have changed meanwhile")
             return await self.run.require_release(holds, source=self._source)
 
         with suppress(Refused):  # it is tried again, and the last line names what is left

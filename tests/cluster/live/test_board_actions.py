@@ -150,7 +150,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
             await operator.select(vm)
             await operator.press("x")
         await operator.drop("2 VMs", "charlie")
-        await operator.sees("The moves are queued")
+        await operator.sees("Leave out")
         await operator.press("d")
         with held(lab, *BOTH):
             await operator.confirm("protected by on-fail=block")

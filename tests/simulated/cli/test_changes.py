@@ -103,7 +103,7 @@ def test_each_command_does_what_it_shows(
     vmferry: Vmferry, args: tuple[str, ...], sent: str
 ) -> None:
     backend = calm()
-    ended = vmferry(*args, "--yes", on=backend)
+    ended = vmferry(*args, "--yes", "--verbose", on=backend)
     assert ended.code == 0, ended.err
     last = [each for each in written(backend) if "--patch" not in each][-1]
     assert sent in last and f"$ {last}" in ended.err

@@ -172,10 +172,10 @@ async def test_both_offer_to_end_a_standby_during_a_migration_between_other_node
 
 
 async def test_the_board_moves_by_the_same_commands_as_the_command_line(context):
-    proposal = await propose_move(context, ["web1"], "bravo", MoveOptions(protect=True))
+    proposal = await propose_move(context, ["web1"], "bravo")
     table = Table(context.backend, context.journal)
     table.moving.dropped(("web1",), "bravo")
-    (await table.proposal()).switches[0].turn()
+    assert not (await table.proposal()).switches
     await table.confirm()
     await table.ui.close()
     assert written_as_planned(context.backend) == [*map(str, proposal.commands)]
@@ -368,7 +368,7 @@ async def test_findings_of_the_doctor_are_in_the_plan_with_their_age(journal, mi
         failing = await propose_move(replace(context, report=report), ["web1"], "bravo")
         routine = await propose_move(replace(context, report=report), ["web1"], "charlie")
     assert failing.stopped == ("web1",) and "expected to fail" in failing.steps[1]
-    assert "to shut down" in failing.warnings[0]
+    assert "to shut down" in " ".join(failing.risks)
     age = f"the doctor examined the cluster {minutes} minutes ago"
     assert (age in failing.warnings, age in routine.warnings) == (bool(minutes), False)
 

@@ -76,7 +76,7 @@ async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
     async with at_the_app(backend, journal) as operator:
         await examined(operator)
         await operator.drag("web1", "bravo")
-        await operator.until_sees("keep the protection (on-fail=block)")
+        await operator.until_sees("set on-fail=block first, and keep it")
         await operator.press("ctrl+b")
         await operator.until_sees("WILL FAIL")
         assert operator.sees("it would then be blocked")

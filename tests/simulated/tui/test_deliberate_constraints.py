@@ -88,8 +88,8 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
         await operator.until_sees("d Details")
         assert not operator.sees("[ ]"), "a routine move has no checkbox"
         await operator.press("d")
-        await operator.until_sees("[ ] b  keep the protection")
-        assert not operator.sees("keep the constraint")
+        await operator.until_sees("What will happen")
+        assert not operator.sees("[ ]")
 
 
 async def test_a_dropped_vm_that_would_return_stays_by_default(backend, journal) -> None:

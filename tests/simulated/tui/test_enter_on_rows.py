@@ -45,7 +45,7 @@ async def queue_some(operator: Operator) -> None:
     await operator.press("m")
     await operator.type("charlie")
     await operator.press("enter")
-    await operator.until_sees("The moves are queued")
+    await operator.until_sees("Leave out")
     await confirm(operator)
 
 

@@ -139,7 +139,7 @@ async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, 
         await until_planned(operator, "is not rebooted")
 
 
-async def test_enter_on_a_row_and_the_key_of_a_hidden_option_change_nothing(backend, journal):
+async def test_enter_on_a_row_and_the_key_of_an_absent_option_change_nothing(backend, journal):
     async with at_the_app(backend, journal, SMALL) as operator:
         operator.board.select(None, "charlie")
         await operator.press("e")
@@ -151,8 +151,6 @@ async def test_enter_on_a_row_and_the_key_of_a_hidden_option_change_nothing(back
             await operator.press("enter")
             await until_planned(operator, "Tab Done")
         assert not writes(operator) and not operator.sees("[x] b")
-        await operator.press("d")
-        await operator.until_sees("[ ] b")
 
 
 async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(backend, journal):

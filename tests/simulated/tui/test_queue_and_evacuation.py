@@ -39,7 +39,7 @@ async def drop_together(operator: Operator, vms: tuple[str, ...], node: str) -> 
     await operator.press("m")
     await operator.type(node)
     await operator.press("enter")
-    await operator.until_sees("The moves are queued")
+    await operator.until_sees("Leave out")
 
 
 def order(operator: Operator) -> list[str]:
@@ -232,7 +232,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         operator.board.select("web1")
         await operator.press("b")
         await operator.until_sees("Move VMs back to charlie")
-        await operator.until_sees("The moves are queued")
+        await operator.until_sees("Leave out")
         await confirm(operator)
         await operator.until(
             lambda: (

@@ -193,7 +193,7 @@ async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
         operator.main.action_start("rolling_reboot")
         await operator.until_sees("6 of 8 nodes, without")
         await operator.press("ctrl+w")
-        for part in ("off until", "`dnf -y upgrade` → `reboot`", "mail has 175 s", "Type REBOOT"):
+        for part in ("off until", "`dnf -y upgrade` → `reboot`", "has 15 s", "Type REBOOT"):
             await operator.until_sees(part)
         assert all(operator.sees(f"▸ {node}") for node in backend.world.state.hosts)
         assert not operator.app.screen.query_one("VerticalScroll").max_scroll_y

@@ -15,6 +15,7 @@ from tui.cli.exits import ExitCode
 from tui.cli.formats.proposal import move_document, show_proposal
 from tui.cli.options import Command
 from tui.cli.output import emit
+from tui.cli.runner.options import VERBOSE
 from tui.cli.session import Session
 
 
@@ -28,8 +29,9 @@ from tui.cli.session import Session
 @click.argument("vm", shell_complete=names_of("vms"))
 @click.argument("node", shell_complete=names_of("nodes"))
 @click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@VERBOSE
 @takes_hosts
-def preview(session: Session, vm: str, node: str, as_json: bool) -> int:
+def preview(session: Session, vm: str, node: str, as_json: bool, verbose: bool) -> int:
     """Show what moving VM to NODE would do. Nothing is changed.
 
     The cluster's own scheduler predicts it, and the doctor checks whether the migration can work.
@@ -40,7 +42,7 @@ def preview(session: Session, vm: str, node: str, as_json: bool) -> int:
     if as_json:
         emit(move_document(proposal))
     else:
-        show_proposal(proposal)
+        show_proposal(proposal, verbose=verbose)
     return ExitCode.REFUSED if proposal.refusal else ExitCode.DONE
 
 

@@ -247,7 +247,7 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
             cli.report_needless(_subject(backend, journal), "no node needs a reboot")
             return
         requested = replace(requested, nodes=tuple(reasons))
-    say("checking the nodes, and planning their turns", err=True)
+    say("checking the nodes, and planning the moves", err=True)
     examination = await find_problems(backend)
     make = partial(_plan, cli.context, examination)
     plan = await make(requested)

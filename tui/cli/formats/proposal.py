@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import sys
+import textwrap
 from collections.abc import Iterable, Iterator
 
 from backends.analysis.node_table import tabulate_nodes
@@ -36,6 +37,7 @@ _TONES = {
 }
 _GLYPH_TONES = {"✖": Tone.BAD, "⚠": Tone.WARNING, "✔": Tone.GOOD}
 _MOST_ROWS = 10
+_NAMES_IN_SIGHT = 50
 _WIDTH = 72
 _Line = tuple[str, Tone | None]
 
@@ -43,23 +45,34 @@ _Line = tuple[str, Tone | None]
 def show_proposal(
     proposal: AnyProposal, *, err: bool = False, details: bool = True, verbose: bool = False
 ) -> None:
-    """Print a plan. Without `details`, it has what the board's dialog shows first. A plan for
-    several VMs has all its rows and details only if it is `verbose`."""
+    """Print what the operator has to decide. `details` adds the commands of a plan for one VM.
+
+    Only `verbose` has every row, the steps, the notes that always apply, and XML.
+    """
     if proposal.overview is None:
         _show_verdicts(proposal, err=err)
         lines = [*_summarize(proposal, proposal.effects)]
     else:
         say(proposal.title, Tone.STRONG, err=err)
+        headline = _choose_headline(proposal)
         lines = [
-            *((each.text, _TONES[each.level]) for each in proposal.effects[:1]),
+            *((each.text, _TONES[each.level]) for each in headline),
             *_list_overview(proposal.overview, verbose=verbose),
-            *_summarize(proposal, proposal.effects[1:]),
+            *_summarize(proposal, proposal.effects[len(headline) :]),
         ]
     for text, tone in lines:
         say(f"  {text}".rstrip(), tone, err=err)
-    is_long = verbose or (details and proposal.overview is None)
-    for text in _list_details(proposal) if is_long else _list_main_commands(proposal):
+    for text in _list_details(proposal) if verbose else _list_commands(proposal, details=details):
         say(f"  {text}", Tone.QUIET, err=err)
+
+
+def _choose_headline(proposal: AnyProposal) -> tuple[Remark, ...]:
+    """Return the remark that stands above the VMs, if any."""
+    first = proposal.effects[:1]
+    is_harm = any(each.level is Level.HARM for each in first)
+    if is_harm and len(proposal.stopped) > _NAMES_IN_SIGHT:
+        return ()  # The names would push it off the screen.
+    return first
 
 
 def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
@@ -74,6 +87,9 @@ def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
             columns = align_rows(group.rows)
             yield heading, tone
             yield from ((f"    {columns[row.vm]}  {row.why}", None) for row in group.rows)
+        elif group.fate.stops_guest:
+            yield heading, tone
+            yield from ((f"    {names}", None) for names in _wrap_names(group.vms))
         else:
             yield f"{heading}  {group.list_names(_WIDTH - len(heading))}", tone
     if not overview.shows_memory:
@@ -81,6 +97,10 @@ def _list_overview(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
     label = "Memory"
     for number, cells in enumerate(tabulate_memory(overview.memory)):
         yield f"{'' if number else label:<{len(label)}}  {''.join(text for text, _ in cells)}", None
+
+
+def _wrap_names(names: Iterable[str]) -> list[str]:
+    return textwrap.wrap(", ".join(names), _WIDTH, break_long_words=False, break_on_hyphens=False)
 
 
 def _list_nodes(overview: Overview, *, verbose: bool) -> Iterator[_Line]:
@@ -101,11 +121,18 @@ def _is_folded(group: Group) -> bool:
     return len(group.rows) > _MOST_ROWS and not has_reasons
 
 
-def _list_main_commands(proposal: AnyProposal) -> Iterator[str]:
-    is_of_many = proposal.overview is not None
-    yield from (_format(each) for each in proposal.main_commands if not (is_of_many and each.xml))
-    if is_of_many and proposal.commands:
-        yield "--verbose lists every VM, step and command"
+def _list_commands(proposal: AnyProposal, *, details: bool) -> Iterator[str]:
+    """Yield the commands without any XML."""
+    if proposal.overview is not None:
+        yield from (_format(each) for each in proposal.main_commands if not each.xml)
+        if proposal.commands:
+            yield "--verbose lists every VM, step and command"
+        return
+    for command in proposal.commands if details else proposal.main_commands:
+        has_xml = command.xml or is_patch(command)
+        yield f"vmferry will {command.purpose}" if has_xml else _format(command)
+    if details and (proposal.steps or any(map(is_patch, proposal.commands))):
+        yield "--verbose lists every step and command"
 
 
 def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
@@ -123,14 +150,26 @@ def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
 def _summarize(proposal: AnyProposal, effects: Iterable[Remark]) -> Iterator[_Line]:
     yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
     yield from ((remark.text, _TONES[remark.level]) for remark in effects)
-    if proposal.stopped and not (proposal.stops_cluster and proposal.overview):
+    if not _find_named_stops(proposal).issuperset(proposal.stopped):
         yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
     if proposal.fixable:
-        yield f"`vmferry fix VM` would let {some_of(proposal.fixable)} migrate live", None
+        vm = proposal.fixable[0] if len(proposal.fixable) == 1 else "VM"
+        yield f"`vmferry fix {vm}` would let {some_of(proposal.fixable)} migrate live", None
     yield from ((f"STATE LOSS: {loss}", Tone.BAD) for loss in proposal.losses)
     yield from ((text, None) for text in proposal.forecast)
     yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
     yield from ((text, Tone.GOOD) for text in proposal.improvements)
+
+
+def _find_named_stops(proposal: AnyProposal) -> set[str]:
+    """Return the guests whose stop has a row, a line or a verdict of its own in the plan."""
+    if proposal.overview is not None:
+        return {row.vm for row in proposal.overview.rows if row.fate.stops_guest}
+    named = {each.vm for each in proposal.effects if each.vm and each.level is Level.HARM}
+    for verdict in proposal.verdicts:
+        if verdict.kind is VerdictKind.REBOOT:
+            named.update(filter(verdict.restarts, verdict.vms))
+    return named
 
 
 def _list_details(proposal: AnyProposal) -> Iterator[str]:

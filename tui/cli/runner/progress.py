@@ -38,6 +38,7 @@ class ProgressPrinter:
         self._rows: dict[str, Cell] = {}
         """What is redrawn without a checklist: for each VM, its bar or what it waits for."""
         self._marks: dict[str, object] = {}
+        self._lasting_line = ""
 
     async def follow(self, workflow: RunWorkflow) -> None:
         """Run a workflow to its end, and print its progress."""
@@ -92,6 +93,8 @@ class ProgressPrinter:
             self.print_json("progress", _progress_document(progress))
         elif self._checklist is not None:
             self._checklist.take(progress)
+        elif progress.is_routine_command and not self._verbose:
+            return
         elif self._region.redraws:
             self._draw_step(progress)
         elif self._verbose or not progress.is_detail:
@@ -100,7 +103,9 @@ class ProgressPrinter:
     def _draw_step(self, report: Progress) -> None:
         lasting = []
         if report.is_command or report.is_note or report.stage in _LASTING:
-            lasting.append(Cell(report.line))
+            if report.line != self._lasting_line:  # A quick move can report its arrival twice.
+                lasting.append(Cell(report.line))
+            self._lasting_line = report.line
             self._rows.pop("", None)
             self._rows.pop(report.vm, None)
         elif migration := report.migration:

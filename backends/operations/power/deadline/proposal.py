@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from backends.model.overview import Fate, Overview, Row
 from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
@@ -28,7 +29,10 @@ async def propose_in_time(
     async def carry_out(_proposal: Proposal[ShutdownPlan], run: Run) -> None:
         await TimedShutdown(run, options, Clock(within_s, options.began), outcome).carry_out()
 
-    running = tuple(vm.id for vm in context.backend.cluster.vms if vm.nodes)
+    rows = tuple(
+        Row(vm.id, Fate.STOPS, vm.nodes[0]) for vm in context.backend.cluster.vms if vm.nodes
+    )
+    running = tuple(row.vm for row in rows)
     force_s = Clock(within_s, None).times.force_s
     forcing = f"all guests shut down, and are forced off after {span_text(force_s)}"
     proposal = replace(
@@ -37,6 +41,7 @@ async def propose_in_time(
         version=None,
         stopped=running,
         requested=running,
+        overview=Overview(rows),
         effects=(Remark(forcing, Level.CAUTION),),
     )
 
@@ -59,5 +64,6 @@ async def propose_in_time(
 
     limit_s = _ATTENDED_PLAN_S if options.began is None else min(_UNATTENDED_PLAN_S, within_s / 40)
     if failure := await attempt(add_plan(), limit_s):
-        return replace(proposal, not_checked=(f"what is in the way ({failure})",))
+        unknown = f"what is in the way ({failure}); the shutdown does not wait for that"
+        return replace(proposal, not_checked=(unknown,))
     return proposal
