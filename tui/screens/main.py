@@ -57,7 +57,7 @@ from widgets.base.event_line import event_line, headline
 from widgets.base.marks import Tone, problem_mark
 from widgets.base.selection import Selection
 from widgets.board import Board
-from widgets.board.layout import WIDE_LANE
+from widgets.board.shape import WIDE_LANE
 from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
@@ -153,15 +153,18 @@ class MainScreen(Screen[None]):
             self, lambda _: self.call_after_refresh(self._draw_keys)
         )
         tasks, message = self.query_one(TaskPanel), self.query_one(MessageLine)
-        self.board.count_covered_lines = partial(self._count_covered_lines, tasks, message)
+        typed = self.query_one(FilterLine)
+        self.board.count_covered_lines = partial(self._count_covered_lines, tasks, message, typed)
         self.board.focus()
 
-    def _count_covered_lines(self, tasks: TaskPanel, message: MessageLine) -> int:
+    def _count_covered_lines(
+        self, tasks: TaskPanel, message: MessageLine, typed: FilterLine
+    ) -> int:
         """Return the lines that hide cards for a while. The checklist of a shutdown stays."""
-        answer = max(0, message.size.height - 1)
+        lines = max(0, message.size.height - 1) + typed.size.height
         if self.controller.health_monitor.assessment.health.power is not None:
-            return answer
-        return answer + tasks.size.height
+            return lines
+        return lines + tasks.size.height
 
     def on_screen_resume(self) -> None:
         self.call_after_refresh(self._draw)
@@ -207,7 +210,10 @@ class MainScreen(Screen[None]):
         if ADDRESS.search(self.switcher.view.filter_text):
             return self.controller.guests.addresses(self.cluster.vms)
         vm = self.cluster.vm(self.selection.vm or "") if self.details_open else None
-        return self.controller.guests.addresses([vm] if vm else [])
+        wanted = self.switcher.view.find_addressed_vms()
+        if vm is not None:
+            wanted.append(vm)
+        return self.controller.guests.addresses(wanted)
 
     def _draw_tasks(self, cluster: Cluster) -> None:
         controller = self.controller

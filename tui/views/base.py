@@ -13,7 +13,7 @@ from textual.geometry import Offset
 from textual.message import Message
 from textual.widget import Widget
 
-from backends.model.cluster import Cluster
+from backends.model.cluster import VM, Cluster
 from tui.actions.services import Services
 from tui.messages import HistoryRequested
 from widgets.bars.tabs import Count
@@ -82,6 +82,10 @@ class View(Widget, Generic[W]):
     def cursor_at(self) -> Offset | None:
         """Return the cursor's screen position for a menu, or `None` to centre the menu."""
         return None
+
+    def find_addressed_vms(self) -> list[VM]:
+        """Return the VMs whose IP addresses the view shows."""
+        return []
 
     def count(self) -> Count | None:
         """Return the count to show beside the view's title."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from textual.geometry import Offset
 
-from backends.model.cluster import Cluster
+from backends.model.cluster import VM, Cluster
 from backends.model.replace import replace
 from tui.views.base import Tab, View
 from widgets.base.selection import Selection
@@ -50,6 +50,9 @@ class VMsView(View[Listing]):
 
     def show_all(self) -> None:
         self.widget.change(replace(self.widget.order, text="", only=QuickFilter.ALL))
+
+    def find_addressed_vms(self) -> list[VM]:
+        return self.widget.find_addressed_vms()
 
     def cursor_at(self) -> Offset | None:
         return self.widget.cursor_at

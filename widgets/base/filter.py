@@ -1,11 +1,15 @@
-"""The syntax of filters, such as `web|db !stopped`. Pure."""
+"""The syntax of filters, such as `web|db tag:prod !stopped`. Pure."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from msgspec import Struct
+
+from backends.model.cluster import VM
+
+_TAG = "tag:"
 
 
 class Term(Struct, frozen=True):
@@ -24,7 +28,29 @@ def parse_filter(text: str) -> list[Term]:
     ]
 
 
-def matches(text: str, terms: Iterable[Term]) -> bool:
-    """Return whether the text satisfies every term, in any letter case."""
+def matches(text: str, terms: Iterable[Term], tags: Collection[str] | None = None) -> bool:
+    """Return whether a row satisfies every term, in any letter case.
+
+    `tags`: those of a VM. In other rows, `tag:` is ordinary text.
+    """
     text = text.casefold()
-    return all(any(each in text for each in term.alternatives) != term.is_negated for term in terms)
+    for term in terms:
+        is_found = any(_has_word(word, text, tags) for word in term.alternatives)
+        if is_found == term.is_negated:
+            return False
+    return True
+
+
+def _has_word(word: str, text: str, tags: Collection[str] | None) -> bool:
+    if tags is None or not word.startswith(_TAG):
+        return word in text
+    name = word.removeprefix(_TAG)
+    if not name:
+        return bool(tags)
+    # Whole names only, as in commands: tag:prod must not select the VMs of preprod.
+    return any(name == tag.casefold() for tag in tags)
+
+
+def list_words(vm: VM) -> list[str]:
+    """Return the texts by which every view's filter finds a VM."""
+    return [vm.id, vm.domain or "", vm.node or "", vm.state.value, vm.description or ""]

@@ -56,7 +56,7 @@ class Board(ScrollView, can_focus=True):
     Unmovable: TypeAlias = messages.Unmovable
 
     filter_text: reactive[str] = reactive("", repaint=False)
-    """Cards whose name, domain, node or state does not match it are hidden."""
+    """Cards that do not match it are hidden."""
     dense: reactive[bool | None] = reactive(None, repaint=False)
     """One line a VM; `None`: as many lines as fit."""
 

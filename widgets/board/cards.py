@@ -41,6 +41,8 @@ _BOTH_SIZES = 24
 """Cells from which a card has vCPUs beside its memory."""
 _WHOLE_UNIT = 17
 """Cells from which it has `16 GiB` instead of `16G`."""
+_WITH_PERCENT = 19
+"""Cells from which a card of one line has its load as a number too."""
 _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""
 _SHORTEST_BAR = 4
@@ -116,13 +118,18 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
     if lines == 1:
         if in_words:
             signs.insert(0, (f" {word.partition(':')[0]}", tone))
+            if _cells([*title, *signs]) > width:
+                signs = signs[:1]  # the name and the state matter more than badges
         elif rebooted:
             taken = sum(cell_len(text) for text, _ in (*title, *signs))
             fits = taken + 1 + cell_len(rebooted) <= width  # the name matters more than the word
             signs.append((f" {rebooted if fits else REBOOTED.glyph}", REBOOTED.tone))
         else:
-            signs.append((f" {gauge(percent)}", load_tone(percent)))
-            signs.append((percent_text(percent), Tone.MUTED))
+            load = [(f" {gauge(percent)}", load_tone(percent)), (percent_text(percent), Tone.MUTED)]
+            if width < _WITH_PERCENT:
+                load.pop()
+            if _cells([*title, *signs, *load]) <= width:  # names often differ only at the end
+                signs += load
         return [(title, signs)]
     room = width - (len(word) + 3 if in_words else 9)
     memory = bytes_short(vm.memory_bytes)

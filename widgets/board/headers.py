@@ -96,6 +96,8 @@ class Header(Struct, frozen=True):
     selected: bool = False
     offer: DropVerdict | None = None
     filtered: bool = False
+    is_dense: bool = False
+    """Whether cards have one line, so that one with a problem is easily missed."""
 
     @property
     def node(self) -> Node:
@@ -154,12 +156,23 @@ def _summary(header: Header, width: int) -> Iterator[_Spans]:
         yield state, []
     if column.trouble:
         yield [(column.trouble, Tone.WARN)], []
-    for card in column.cards:
+    for alarm in _list_alarms(column):
+        yield [alarm], []
+
+
+def _list_alarms(column: Column) -> Iterator[Span]:
+    """Name the VMs that need attention, the most serious first."""
+    cards = [
+        card
+        for card in column.cards
+        if card.grade is not Grade.FINE or card.restarted_at is not None
+    ]
+    for card in sorted(cards, key=lambda card: card.grade.rank):
         if card.grade in (Grade.ERROR, Grade.WARNING):
             mark = GRADE_MARKS[card.grade]
-            yield [(f"{mark.glyph} {card.vm.id}", mark.tone)], []
+            yield f"{mark.glyph} {card.vm.id}", mark.tone
         elif card.restarted_at is not None:
-            yield [(f"{REBOOTED.glyph} {card.vm.id}", REBOOTED.tone)], []
+            yield f"{REBOOTED.glyph} {card.vm.id}", REBOOTED.tone
 
 
 def paint_header(header: Header, width: int, lines: int, look: StyleLookup) -> tuple[Line, ...]:
@@ -175,7 +188,7 @@ def paint_header(header: Header, width: int, lines: int, look: StyleLookup) -> t
         [edge, *_padded(width - 2, texts[i] if i < len(texts) else empty, look, ground), edge]
         for i in range(lines)
     ]
-    return (_title(header, width, look), *body, _rule(width, look, frame))
+    return (_title(header, width, look), *body, _rule(header, width, look))
 
 
 _Spans = tuple[Sequence[Span], Sequence[Span]]
@@ -198,10 +211,18 @@ def _title(header: Header, width: int, look: StyleLookup) -> Line:
     return row(width, left, right, look=look, fill=(box[1], tone))
 
 
-def _rule(width: int, look: StyleLookup, frame: Frame) -> Line:
-    box = frame.box
-    line = box[3] + "─" * (width - 2) + box[4]
-    return [Segment(line, look(frame.tone, Background.PLAIN))]
+def _rule(header: Header, width: int, look: StyleLookup) -> Line:
+    """Paint the line above the cards. It names the worst of them, which may be scrolled away."""
+    box, tone = header.frame.box, header.frame.tone
+    left: list[Span] = [(box[3], tone)]
+    right: list[Span] = [(box[4], tone)]
+    alarms = list(_list_alarms(header.column)) if header.is_dense else []
+    if alarms:
+        name, alarm_tone = alarms[0]
+        left.append((f" {name} ", alarm_tone))
+        if len(alarms) > 1:
+            right.insert(0, (f" +{len(alarms) - 1} ", alarm_tone))
+    return row(width, left, right, look=look, fill=("─", tone))
 
 
 def _state(header: Header) -> list[Span]:

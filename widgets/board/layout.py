@@ -1,8 +1,6 @@
 """Where everything on the board is. Pure geometry, in cells of the whole board.
 
-Nodes are columns, side by side or in a few bands, as long as all of them are in sight. Otherwise
-each node is a row: one line, with its cards below it if it is expanded. Cards stand in several
-lanes where one is too long. A header stays visible while its band is scrolled.
+A header stays visible while its band is scrolled.
 """
 
 from __future__ import annotations
@@ -10,19 +8,12 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from enum import Enum
-from itertools import accumulate, pairwise
 
 from msgspec import Struct
 from textual.geometry import Region, Size
 
 from backends.model.replace import replace
-
-MIN_COLUMN = 25
-NARROWEST = 15
-"""Width down to which columns stay in their band when something else takes room."""
-MIN_LANE = 25
-WIDE_LANE = 36
-GAP = 1
+from widgets.board.shape import GAP, Shape, measure_body
 
 
 class Part(Enum):
@@ -131,19 +122,7 @@ class Layout(Struct, frozen=True):
 NO_LAYOUT = Layout((), (), (), 1, 3, 0, 0)
 
 
-class Wishes(Struct, frozen=True):
-    """What besides the room decides a layout."""
-
-    pitch: int | None = None
-    """`None`: the roomiest that fits."""
-    head_lines: int = 3
-    expanded: int | None = None
-    """The row that shows its cards, if not all can; `None`: all do."""
-    side_by_side: int | None = None
-    """Keep so many columns in a band, if they do not get too narrow; 0: keep rows."""
-
-
-def arrange_in(size: Size, counts: Sequence[int], wishes: Wishes) -> tuple[Layout, Size]:
+def arrange_in(size: Size, counts: Sequence[int], shape: Shape) -> tuple[Layout, Size]:
     """Place the nodes in a view of that size, and return the size that is left of it.
 
     A scrollbar takes a column at the right, and the overview a line below where not all nodes are
@@ -152,7 +131,7 @@ def arrange_in(size: Size, counts: Sequence[int], wishes: Wishes) -> tuple[Layou
     bars = Size(0, 0)
     while True:
         view = size - bars
-        layout = arrange(view.width, view.height, counts, wishes)
+        layout = arrange(view, counts, shape)
         needed = Size(
             int(bool(bars.width or layout.height > view.height)),
             int(bool(bars.height or is_partial(layout, view))),
@@ -168,7 +147,7 @@ def cover(layout: Layout, view: Size, lines: int) -> tuple[Layout, Size]:
     was_partial, view = is_partial(layout, view), view - Size(0, lines)
     if lines and layout.bands and not layout.has_rows:
         *upper, last = layout.bands
-        body = _body(max(layout.counts[last.first :]), layout.pitch, layout.lanes)
+        body = measure_body(max(layout.counts[last.first :]), layout.pitch, layout.lanes)
         height = max(layout.head_height + body + 1, last.height - lines)
         lower = (each._replace(height=height) for each in layout.columns[last.first :])
         layout = replace(
@@ -185,70 +164,41 @@ def is_partial(layout: Layout, view: Size) -> bool:
     return len(layout.bands) > 1 and layout.height > view.height
 
 
-def arrange(width: int, height: int, counts: Sequence[int], wishes: Wishes) -> Layout:
-    """Place nodes with these numbers of cards, in the roomiest way that fits."""
+def arrange(view: Size, counts: Sequence[int], shape: Shape) -> Layout:
+    """Place nodes with these numbers of cards."""
     if not counts:
         return NO_LAYOUT
-    kept = wishes.side_by_side
-    if kept and (width + GAP) // (NARROWEST + GAP) >= kept:
-        return _columns(width, height, counts, wishes, kept)
-    bands = -(-len(counts) // max(1, (width + GAP) // (MIN_COLUMN + GAP)))
-    layout = _columns(width, height, counts, wishes, -(-len(counts) // bands))
-    if kept != 0 and (bands == 1 or layout.height <= height):
-        return layout
-    return _rows(width, height, counts, wishes)
-
-
-def _densities(width: int, pitch: int | None, *, stacked: bool) -> list[tuple[int, int]]:
-    """Pitches and numbers of lanes for a node of this width, the roomiest first."""
-    few, many = (max(1, (width - 2) // lane) for lane in (WIDE_LANE, MIN_LANE))
-    ways = [*([(3, 1), (2, 1)] if stacked else []), (3, few), (2, few), (1, few), (1, many)]
-    return [way for way in ways if pitch in (None, way[0])]
-
-
-def _columns(
-    width: int, height: int, counts: Sequence[int], wishes: Wishes, per_band: int
-) -> Layout:
-    each, wider = divmod(width - GAP * (per_band - 1), per_band)
-    firsts = range(0, len(counts), per_band)
-    fullest = [max(counts[first : first + per_band]) for first in firsts]
-    for pitch, lanes in _densities(each, wishes.pitch, stacked=True):
-        needed = [wishes.head_lines + 3 + _body(count, pitch, lanes) for count in fullest]
-        if sum(needed) <= height:
-            break
-    spare, taller = divmod(max(0, height - sum(needed)), len(firsts))
+    shown = tuple(map(min, counts, shape.places))
+    width, wider = divmod(view.width - GAP * (shape.per_band - 1), shape.per_band)
     columns: list[Region] = []
     bands: list[Band] = []
     top = 0
-    for number, first in enumerate(firsts):
-        last, tall = min(first + per_band, len(counts)), needed[number] + spare + (number < taller)
-        columns += (
-            Region(place * (each + GAP) + min(place, wider), top, each + (place < wider), tall)
-            for place in range(last - first)
-        )
-        bands.append(Band(top, tall, first, last))
-        top += tall
+    for height in _share_lines(view.height, shown, shape):
+        first = len(columns)
+        last = min(first + shape.per_band, len(counts))
+        for place in range(last - first):
+            left = place * (width + GAP) + min(place, wider)
+            columns.append(Region(left, top, width + (place < wider), height))
+        bands.append(Band(top, height, first, last))
+        top += height
     return Layout(
-        tuple(columns), tuple(counts), tuple(bands), pitch, wishes.head_lines, width, top, lanes
+        tuple(columns),
+        shown,
+        tuple(bands),
+        shape.pitch,
+        shape.head_lines,
+        view.width,
+        top,
+        shape.lanes,
     )
 
 
-def _rows(width: int, height: int, counts: Sequence[int], wishes: Wishes) -> Layout:
-    def heights(shown: Sequence[int], pitch: int, lanes: int) -> list[int]:
-        return [2 + _body(count, pitch, lanes) if count else 1 for count in shown]
-
-    ways = _densities(width, wishes.pitch, stacked=False)
-    shown = at_most = counts
-    if wishes.expanded is not None and sum(heights(counts, *ways[-1])) > height:
-        shown = [count * (number == wishes.expanded) for number, count in enumerate(counts)]
-        at_most = [max(counts), *[0] * (len(counts) - 1)]  # all nodes have cards of one size
-    pitch, lanes = next((way for way in ways if sum(heights(at_most, *way)) <= height), ways[-1])
-    tops = list(accumulate(heights(shown, pitch, lanes), initial=0))
-    bands = tuple(Band(top, end - top, n, n + 1) for n, (top, end) in enumerate(pairwise(tops)))
-    rows = tuple(Region(0, band.top, width, band.height) for band in bands)
-    return Layout(rows, tuple(shown), bands, pitch, 0, width, tops[-1], lanes)
-
-
-def _body(count: int, pitch: int, lanes: int) -> int:
-    """The lines that so many cards need, without the gap below the last one."""
-    return max(1, -(-count // lanes) * pitch - (pitch - min(2, pitch)))
+def _share_lines(lines: int, shown: Sequence[int], shape: Shape) -> list[int]:
+    """Return the height of each band."""
+    heights = shape.measure_bands(shape.places)
+    if sum(heights) > lines:
+        heights = shape.measure_bands(shown)  # Nobody wants to scroll through empty places.
+    if shape.head_lines:
+        # Columns fill the view. Only the last band stretches, so that the tray moves no header.
+        heights[-1] += max(0, lines - sum(heights))
+    return heights

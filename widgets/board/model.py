@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from textual.geometry import Size
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
-from widgets.board.layout import NO_LAYOUT, Layout, Wishes, arrange_in, cover
-from widgets.board.scene import BoardCards, Scene, build_cards, make_scene
+from widgets.board.layout import NO_LAYOUT, Layout, arrange_in, cover, is_partial
+from widgets.board.scene import BoardCards, Scene, build_cards, make_scene, put_matches_first
+from widgets.board.shape import Shape, Wishes, choose_shape
 from widgets.board.trends import Trends
+
+_TRAY = Size(0, 1)
 
 
 class BoardModel:
@@ -26,15 +31,20 @@ class BoardModel:
         self._size = Size(0, 0)
         self._covered = 0
         self._held: Layout | None = None
-        self._placed: tuple[Size, tuple[int, ...], Wishes, int] | None = None
+        self._placed: tuple[Size, tuple[int, ...], Shape, int] | None = None
         self._expanded: str | None = None
         self._judged = Assessment()
         self._trends = Trends()
         self._filter = ""
+        self._last_nodes: dict[str, str | None] = {}
+        """The node on which each VM runs, or was last seen to run."""
+        self._has_hidden_nodes = False
+        """Whether some nodes were out of sight when the filter was begun."""
 
     def show(self, cluster: Cluster, assessment: Assessment) -> None:
         self.cluster, self._judged = cluster, assessment
         self._trends = self._trends.after(cluster)
+        self._last_nodes = {vm.id: vm.node or self._last_nodes.get(vm.id) for vm in cluster.vms}
         self._compose()
 
     def filter(self, text: str) -> None:
@@ -51,6 +61,8 @@ class BoardModel:
         self._board_cards = build_cards(self.cluster, self._filter, self._board_cards, self._judged)
         filtered = bool(self.text)
         self.scene = make_scene(self.cluster, self._board_cards, self._trends.of, filtered=filtered)
+        if filtered and self._has_hidden_nodes:
+            self.scene = put_matches_first(self.scene)
 
     def hold(self, held: bool) -> None:
         """Keep pitch and columns a band as long as possible."""
@@ -96,8 +108,25 @@ class BoardModel:
             None if scene.filtered else scene.index(self._expanded) or 0,
             None if kept is None else 0 if kept.has_rows else kept.bands[0].last,
         )
-        whole = self._size + Size(0, self._covered) - Size(0, scene.tray is not None)
-        wanted = (whole, counts, wishes, self._covered)
+        whole = self._size + Size(0, self._covered)
+        # The tray's line is set aside, or the first VM that stops could change the shape.
+        shape = choose_shape(whole - _TRAY, self._count_places(), wishes)
+        if scene.tray is not None:
+            whole -= _TRAY
+        wanted = (whole, counts, shape, self._covered)
         if wanted != self._placed:
             self._placed = wanted
-            self.layout, self.view = cover(*arrange_in(whole, counts, wishes), self._covered)
+            layout, view = arrange_in(whole, counts, shape)
+            if not scene.filtered:
+                self._has_hidden_nodes = is_partial(layout, view)
+            self.layout, self.view = cover(layout, view, self._covered)
+
+    def _count_places(self) -> tuple[int, ...]:
+        """Count each node's cards as if no VM were hidden by the filter, and none had stopped."""
+        cards = Counter(self._last_nodes.values())
+        for migration in self.cluster.migrations:
+            vm = self.cluster.vm(migration.vm)
+            if vm is not None and vm.node != migration.target:
+                cards[migration.target] += 1
+        nodes = (column for column in self.scene.columns if column.node is not None)
+        return tuple(cards[column.name] + len(column.unmanaged) for column in nodes)

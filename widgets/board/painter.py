@@ -242,8 +242,10 @@ class Painter:
         width, lines = viewport.layout.columns[column].width, viewport.layout.head_lines
         chosen = self._shown.selection
         on_head = self._is_selected(column) and chosen.vm is None and chosen.domain is None
-        expanded, filtered = bool(viewport.layout.counts[column]), viewport.scene.filtered
-        header = Header(content, frame, on_head, offer, filtered)
+        expanded, filtered = viewport.layout.columns[column].height > 1, viewport.scene.filtered
+        header = Header(
+            content, frame, on_head, offer, filtered, is_dense=viewport.layout.pitch == 1
+        )
         token = (header, width, lines, expanded, self._name_cells)
         known = self._heads.get(column)
         if known is not None and known[0] == token:

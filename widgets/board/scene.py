@@ -25,7 +25,7 @@ from backends.model.cluster import (
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from widgets.base.facts import completed_text
-from widgets.base.filter import Term, matches, parse_filter
+from widgets.base.filter import Term, list_words, matches, parse_filter
 from widgets.base.text import natural_order
 from widgets.board.trends import Trend
 
@@ -203,10 +203,10 @@ def _card(
 
 
 def _matches(vm: VM, terms: Iterable[Term], assessment: Assessment) -> bool:
-    text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}"
-    text += "\nrebooted restarted" if vm.id in assessment.last_restarts else ""
-    text = "\n".join((text, *assessment.addresses.get(vm.id, ())))
-    return matches(text, terms)
+    words = [*list_words(vm), *assessment.addresses.get(vm.id, ())]
+    if vm.id in assessment.last_restarts:
+        words.append("rebooted restarted")
+    return matches("\n".join(words), terms, vm.tags)
 
 
 _KIND_ORDER = {NodeKind.MEMBER: 0, NodeKind.REMOTE: 1, NodeKind.GUEST: 2}
@@ -339,9 +339,13 @@ def make_scene(
         columns.append(
             Column(None, column_cards.cards, nowhere, stale=bool(stale), worst=column_cards.worst)
         )
-    if filtered:  # what was looked for comes first; the others stay, as targets of a drag
-        columns.sort(key=lambda column: (column.node is None, not column.cards))
     return Scene(tuple(columns), filtered, bool(stale))
+
+
+def put_matches_first(scene: Scene) -> Scene:
+    """Move the nodes that have cards to the front. The others stay, as targets of a drag."""
+    columns = sorted(scene.columns, key=lambda column: (column.node is None, not column.cards))
+    return replace(scene, columns=tuple(columns))
 
 
 def _fencing_text(cluster: Cluster, node: Node) -> str | None:

@@ -15,6 +15,7 @@ from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
 from backends.analysis.preconditions import Unmet, unprotected
 from backends.analysis.states import is_stale, silent_nodes
+from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
 from backends.model.guest import Traffic
@@ -154,6 +155,10 @@ def vm_lines(
     yield from problems_of(assessment.health.vms.get(vm.id, ()), _TOLD_BELOW)
     yield from failures_of(cluster, vm.id, None)
     yield Content("")
+    if vm.description:
+        yield field("description", vm.description)
+    if vm.tags:
+        yield field("tags", " ".join(vm.tags))
     yield field("domain", vm.domain)
     for number, address in enumerate(assessment.addresses.get(vm.id) or (None,)):
         yield field("" if number else "address", address)
@@ -193,13 +198,11 @@ def _rates(*rates_bytes_per_s: float | None) -> str:
 
 
 def _running_since(vm: VM, now: float) -> str | None:
-    """Since when the guest runs. A live migration leaves no start in the history."""
-    began = [op for op in vm.history if op.task in ("start", "migrate_from") and op.succeeded]
-    last = max(began, key=lambda op: op.at or 0.0, default=None)
-    if vm.node is None or last is None or last.at is None or last.node != vm.node:
+    uptime = measure_uptime(vm, now)
+    if uptime is None:
         return None
-    what = "since it started" if last.task == "start" else "since it arrived here"
-    return f"{duration_text(now - last.at)}, {what}"
+    what = "since it arrived here" if uptime.is_since_arrival else "since it started"
+    return f"{duration_text(uptime.seconds)}, {what}"
 
 
 def device_lines(report: Report | None, vm: str) -> Iterator[Content]:

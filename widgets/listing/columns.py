@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from msgspec import Struct
 
 from backends.analysis.health.problems import Grade, Problem
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
+from backends.analysis.uptime import Uptime
 from backends.model.cluster import VM, HypervisorState, Migration, Node
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN as NO_NUMBER
 from backends.model.text import bytes_text, natural, percent_of, percent_text
+from widgets.base.filter import list_words
 from widgets.base.lines import Span
 from widgets.base.marks import (
     GRADE_MARKS,
@@ -47,6 +49,15 @@ class Entry(Struct, frozen=True):
     """When its guest was last rebooted, as text."""
     reboot_unread: bool = False
     addresses: tuple[str, ...] = ()
+    uptime: Uptime | None = None
+
+    @property
+    def description(self) -> str:
+        return (self.vm.description or "") if self.vm else ""
+
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return self.vm.tags if self.vm else ()
 
     @property
     def key(self) -> str:
@@ -61,7 +72,7 @@ class Entry(Struct, frozen=True):
         """The text that a filter searches."""
         parts = [self.key, *self.addresses, *(problem.text for problem in self.problems)]
         if self.vm is not None:
-            parts += [self.vm.domain or "", self.vm.node or "", self.vm.state.value]
+            parts += list_words(self.vm)
             parts += ["rebooted restarted"] if self.rebooted else []
         elif self.node is not None:
             parts.append(self.node.state.value)
@@ -70,7 +81,7 @@ class Entry(Struct, frozen=True):
 
 class Column(Struct, frozen=True):
     """`weight`: where there is no room, the lightest columns go first. A column without a width
-    gets the rest, at least `ROOM` cells."""
+    gets the rest."""
 
     title: str
     span: Callable[[Entry], Span]
@@ -78,10 +89,12 @@ class Column(Struct, frozen=True):
     width: int = 0
     right: bool = False
     weight: int = 9
-
-
-ROOM = 20
-"""The least width of the column with problems; others make room for it."""
+    leaves: int = 20
+    """It is shown only if so many cells are left for the problems."""
+    share: float = 0.0
+    """If set, it is as wide as its longest text, up to `width` or this part of the list."""
+    heading: str = ""
+    """What its header says, if that is not the title."""
 
 
 def _name(entry: Entry) -> SortKey:
@@ -124,6 +137,30 @@ def _place(entry: Entry) -> Span:
     return (f"{vm.node}→{entry.migration.target or '?'}" if entry.migration else vm.node), (
         Tone.BUSY if entry.migration else Tone.TEXT
     )
+
+
+def _address(entry: Entry) -> Span:
+    """Show one address, preferably IPv4, which is short enough. The details have all."""
+    return min(entry.addresses, key=lambda address: ":" in address, default=""), Tone.TEXT
+
+
+def _uptime(entry: Entry) -> Span:
+    if entry.uptime is None:
+        return "", Tone.TEXT
+    at_least = "≥" if entry.uptime.is_since_arrival else ""
+    hours, minutes = divmod(int(entry.uptime.seconds // 60), 60)
+    if hours >= 24:
+        return f"{at_least}{hours // 24}d", Tone.TEXT
+    return f"{at_least}{hours}h" if hours else f"{at_least}{minutes}m", Tone.TEXT
+
+
+def _blank_last(text: str) -> SortKey:
+    return ((int(not text), 0, ""), *natural(text))
+
+
+def _problem_or_description(entry: Entry) -> Span:
+    text, tone = _problem(entry)
+    return (text, tone) if text else (entry.description, Tone.MUTED)
 
 
 def _problem(entry: Entry) -> Span:
@@ -205,22 +242,43 @@ def _state_rank(entry: Entry) -> int:
     return list(NODE_MARKS).index(entry.node.state) if entry.node else 0
 
 
+ADDRESS = Column(
+    "address", _address, lambda e: _blank_last(_address(e)[0]), 15, weight=1, leaves=26
+)
+DESCRIPTION = Column(
+    "description",
+    lambda e: (e.description, Tone.TEXT),
+    lambda e: _blank_last(e.description),
+    24,
+    weight=-3,
+    leaves=36,
+    share=0.2,
+)
+WRONG_OR_DESCRIPTION = replace(_WRONG, span=_problem_or_description, heading="problem/description")
+"""The last column, where descriptions have no room for one of their own."""
+
 VM_COLUMNS = (
-    Column("VM", lambda e: (e.key, Tone.STRONG), _name, 16),
+    Column("VM", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16),
     _STATE,
     Column("node", _place, lambda e: natural((e.vm and e.vm.node) or "~"), 12, weight=6),
     Column("if moved", lambda e: _marked(MOBILITY_MARKS[e.mobility.kind]),
            lambda e: (-float(list(MOBILITY_MARKS).index(e.mobility.kind)),), 14, weight=4),
+    ADDRESS,
+    Column("uptime", _uptime, lambda e: _number(e.uptime.seconds if e.uptime else None),
+           7, right=True, weight=0, leaves=26),
     _LOAD,
     Column("vCPUs", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),
-           5, right=True, weight=1),
+           6, right=True, weight=-2, leaves=26),
     Column("memory", lambda e: _value(_memory(e), bytes_text(_memory(e))),
-           lambda e: _number(_memory(e)), 8, right=True, weight=2),
+           lambda e: _number(_memory(e)), 9, right=True, weight=2),
+    Column("tags", lambda e: (" ".join(e.tags), Tone.MUTED),
+           lambda e: _blank_last(" ".join(e.tags)), 12, weight=-1, leaves=26, share=0.1),
+    DESCRIPTION,
     _WRONG,
 )  # fmt: skip
 
 NODE_COLUMNS = (
-    Column("node", lambda e: (e.key, Tone.STRONG), _name, 16),
+    Column("node", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16),
     replace(_STATE, width=13),
     Column("", lambda e: ("DC" if e.node and e.node.is_dc else "", Tone.ACCENT),
            lambda e: (float(not (e.node and e.node.is_dc)),), 2, weight=3),
@@ -228,35 +286,19 @@ NODE_COLUMNS = (
            4, right=True, weight=7),
     replace(_LOAD, weight=6),
     Column("cores", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),
-           5, right=True, weight=1),
+           6, right=True, weight=1),
     Column("used", lambda e: _value(_memory(e), bytes_text(_memory(e))),
-           lambda e: _number(_memory(e)), 8, right=True, weight=4),
-    Column("mem %", _memory_share, lambda e: _number(_memory_percent(e)), 5, right=True, weight=8),
+           lambda e: _number(_memory(e)), 9, right=True, weight=4),
+    Column("mem %", _memory_share, lambda e: _number(_memory_percent(e)), 6, right=True, weight=8),
     Column("memory", lambda e: _value(e.node.memory_bytes if e.node else None,
                                       bytes_text(e.node.memory_bytes if e.node else None)),
-           lambda e: _number(e.node.memory_bytes if e.node else None), 8, right=True, weight=5),
+           lambda e: _number(e.node.memory_bytes if e.node else None), 9, right=True, weight=5),
     Column("libvirt", _libvirt, lambda e: natural(_libvirt(e)[0]), 7, weight=2),
     _WRONG,
 )  # fmt: skip
 
 
-def fitting(columns: Sequence[Column], width: int) -> tuple[tuple[Column, int], ...]:
-    """The columns that fit into so many cells, each with its width."""
-    kept = list(columns)
-    while len(kept) > 2 and width - _taken(kept) < ROOM:
-        least = min(kept, key=lambda column: column.weight if column.width else 99)
-        if least.weight >= 9:
-            break
-        kept.remove(least)
-    rest = max(0, width - _taken(kept))
-    return tuple((column, column.width or rest) for column in kept)
-
-
-def _taken(columns: Sequence[Column]) -> int:
-    return sum(column.width + 1 for column in columns)
-
-
 def aligned(span: Span, width: int, *, right: bool) -> Span:
-    """Numbers are aligned to the right."""
+    """Align numbers to the right, with a gap before the next column."""
     text, tone = span
-    return (text.rjust(width), tone) if right else span
+    return (text.rjust(width - 1), tone) if right else span

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.states import is_stale, silent_nodes
+from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import Cluster
 from backends.model.text import moment_text
 from widgets.base.filter import matches, parse_filter
@@ -80,7 +81,8 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
             stale=stale,
             rebooted="" if at is None else moment_text(at, cluster.taken_at),
             reboot_unread=vm.id in assessment.restarted,
-            addresses=assessment.addresses.get(vm.id, ()),
+            addresses=assessment.addresses.get(vm.id, ()) if vm.node else (),
+            uptime=None if stale else measure_uptime(vm, cluster.taken_at),
         )
 
 
@@ -90,7 +92,8 @@ def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tu
     left = [
         entry
         for entry in found
-        if _is_meant(entry, order.only, marked) and (not terms or matches(entry.words, terms))
+        if _is_meant(entry, order.only, marked)
+        and (not terms or matches(entry.words, terms, entry.tags))
     ]
     column = next(each for each in order.columns if each.title == order.column)
     left.sort(key=order.columns[0].sorts)

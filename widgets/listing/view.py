@@ -12,15 +12,16 @@ from textual.message import Message
 from textual.strip import Strip
 
 from backends.analysis.health.problems import Assessment
-from backends.model.cluster import Cluster
+from backends.model.cluster import VM, Cluster
 from backends.model.replace import replace
 from widgets.base.lines import Background, Line, Span
 from widgets.base.marks import Tone
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.base.painted_list import PaintedList
 from widgets.base.text import cut, escape_control
-from widgets.listing.columns import Entry, aligned, fitting
+from widgets.listing.columns import ADDRESS, Column, Entry, aligned
 from widgets.listing.rows import Order, QuickFilter, entries, ordered
+from widgets.listing.widths import fit_columns
 
 _Content = tuple[tuple[Span, ...], bool, bool]
 """What a line says, and whether the cursor is on it and it is marked."""
@@ -85,6 +86,7 @@ class Listing(PaintedList):
         self._judged = Assessment()
         self._marked: frozenset[str] = frozenset()
         self._lines: tuple[Entry, ...] = ()
+        self._widths: dict[Column, int] = {}
         self._places: dict[str, int] = {}
         self._painted: dict[int, _Content] = {}
         self._cursor: str | None = None
@@ -114,6 +116,16 @@ class Listing(PaintedList):
         """The names of all lines, in their order."""
         return tuple(entry.key for entry in self._lines)
 
+    def find_addressed_vms(self) -> list[VM]:
+        """Return the VMs whose addresses are in sight, or decide the order."""
+        if ADDRESS not in self._widths:
+            return []
+        lines = self._lines
+        if self.order.column != ADDRESS.title:
+            top = self.scroll_offset.y
+            lines = lines[top : top + self.size.height - 1]
+        return [entry.vm for entry in lines if entry.vm is not None]
+
     def highlight(self, name: str | None) -> None:
         """Put the cursor on this VM or node; a filter may hide it."""
         self._cursor = name
@@ -132,6 +144,10 @@ class Listing(PaintedList):
     def _arrange(self) -> None:
         order = self.order
         found = tuple(entries(self._cluster, self._judged, nodes=order.nodes))
+        widths = fit_columns(order.columns, found, self._room)
+        if widths != self._widths:
+            self._widths = widths
+            self._painted.clear()
         self._lines = ordered(found, order, self._marked)
         self._places = {entry.key: at for at, entry in enumerate(self._lines)}
         if self._at is None and self._lines:
@@ -180,7 +196,7 @@ class Listing(PaintedList):
         entry = self._lines[at]
         spans = tuple(
             aligned(column.span(entry), width, right=column.right)
-            for column, width in fitting(self.order.columns, self._room)
+            for column, width in self._widths.items()
         )
         return spans, at == self._at, entry.key in self._marked
 
@@ -191,9 +207,12 @@ class Listing(PaintedList):
 
     def _head(self) -> Line:
         line: Line = []
-        for column, width in fitting(self.order.columns, self._room):
+        for column, width in self._widths.items():
             sign = "" if column.title != self.order.column else "▴" if self.order.reverse else "▾"
-            title: Span = (f"{column.title}{sign}", Tone.STRONG if sign else Tone.MUTED)
+            title: Span = (
+                f"{column.heading or column.title}{sign}",
+                Tone.STRONG if sign else Tone.MUTED,
+            )
             span = aligned(title, width, right=column.right)
             line += self._row(span, ground=Background.LABEL, width=width + 1)
         return [*self._row(ground=Background.LABEL, width=2), *line]
@@ -205,7 +224,7 @@ class Listing(PaintedList):
         )
         edge = "◉ " if marked else "▌ " if on_cursor else "  "
         line = self._row((edge, Tone.ACCENT), ground=ground, width=2)
-        widths = (width for _, width in fitting(self.order.columns, self._room))
+        widths = self._widths.values()
         for span, width in zip(spans, widths, strict=False):
             text = cut(escape_control(span[0]), width)
             line += self._row((text, span[1]), ground=ground, width=width + 1)
@@ -249,7 +268,7 @@ class Listing(PaintedList):
         self._go(0 if which == 0 else len(self._lines) - 1)
 
     def action_sort(self) -> None:
-        shown = {column.title for column, _ in fitting(self.order.columns, self._room)}
+        shown = {column.title for column in self._widths}
         titles = [column.title for column in self.order.columns if column.title]
         at = titles.index(self.order.column) + 1
         following = next(title for title in (*titles[at:], *titles) if title in shown)
@@ -260,7 +279,8 @@ class Listing(PaintedList):
 
     def action_copy(self) -> None:
         if (entry := self.entry) is not None:
-            text = escape_control("  ".join(each.span(entry)[0] for each in self.order.columns))
+            cells = (column.span(entry)[0] for column in self.order.columns)
+            text = escape_control("  ".join(filter(None, cells)))
             self.app.copy_to_clipboard(text)
             self.notify(text, title="Copied", markup=False)
 
@@ -293,7 +313,7 @@ class Listing(PaintedList):
                     self.post_message(ContextMenuRequested(event.screen_offset))
             return
         left = 2
-        for column, width in fitting(self.order.columns, self._room):
+        for column, width in self._widths.items():
             if left <= event.x <= left + width and column.title:
                 reverse = column.title == self.order.column and not self.order.reverse
                 self.change(replace(self.order, column=column.title, reverse=reverse))

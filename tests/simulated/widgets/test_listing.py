@@ -6,13 +6,14 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
+from rich.cells import cell_len
 from textual import on
 from textual.app import App, ComposeResult
 from textual.pilot import Pilot
 
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import Assessment, HealthInputs
-from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
+from backends.model.cluster import Cluster, Migration, NodeState, Operation, Phase, VMState
 from backends.model.replace import replace
 from support.core.clusters import NODES, make_cluster, vm
 from widgets.listing.view import Listing
@@ -179,3 +180,29 @@ async def test_who_is_fullest_is_the_first_by_its_share_of_memory() -> None:
         await pilot.pause()
         assert view.shown == ("bravo", "alpha", "charlie")
         assert "54%" in text(view, 1)
+
+
+@pytest.mark.parametrize(
+    ("task", "changes", "uptime"),
+    [
+        ("start", {}, "3d"),
+        ("migrate_from", {}, "≥3d"),
+        ("monitor", {}, ""),
+        ("start", {"reset_at": 299_400.0}, "10m"),
+        ("start", {"state": VMState.FAILED}, ""),
+    ],
+)
+async def test_the_uptime_claims_only_what_is_known(task, changes, uptime) -> None:
+    guest = replace(vm(history=(Operation("alpha", task, 1, 0, 0, 1.0),)), **changes)
+    async with listing(replace(make_cluster(guest), taken_at=300_000.0)) as (_, view, _pilot):
+        end = text(view, 0).index("uptime") + len("uptime")
+        assert text(view, 1)[end - 5 : end].strip() == uptime
+
+
+@pytest.mark.parametrize("width", [80, 120, 200])
+async def test_a_long_description_hides_no_problem(width: int) -> None:
+    vms = tuple(replace(each, description="\x1b[2J店" * 99) for each in PICTURE.vms)
+    async with listing(replace(PICTURE, vms=vms), (width, 12)) as (_, view, _pilot):
+        assert "✖ blocked on charlie" in text(view, 1)
+        assert "␛[2J店" in text(view, 4)
+        assert cell_len(text(view, 4)) == width
