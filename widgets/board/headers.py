@@ -135,7 +135,8 @@ def paint_row(
         parts: list[_Spans] = [([(f"{words[0][0]:<10}", tone)], best), *facts]
     else:
         count, tone = _counted(column, header.filtered)
-        spans += [("DC" if node.is_dc else "  ", Tone.ACCENT), (f"{count:>8}", tone)]
+        count = count.rjust(13 if header.filtered else 8)
+        spans += [("DC" if node.is_dc else "  ", Tone.ACCENT), (count, tone)]
         parts = list(_summary(header, width))
     for left, right in parts:
         spans += [("  ", Tone.TEXT), *left, (" " * bool(right), Tone.TEXT), *right]
