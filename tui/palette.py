@@ -11,6 +11,11 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
+from backends.model.cluster import Cluster
+from backends.model.errors import Unknown
+from backends.model.lists import complete_list, is_list, list_tags, parse_list
+from backends.model.names import find_vm
+from tui.action import ActionSpec
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.registry import SPECS
 from tui.screens.main import MainScreen
@@ -24,6 +29,7 @@ from widgets.base.text import escape_control
 _GO_TO, _HERE, _USUAL, _BARRED = 4.0, 1.2, 1.0, 0.05
 """The weights of going somewhere, of actions on the selection, of others, of impossible ones."""
 _MOST_NAMES = 30
+_MOST_LISTS = 8
 
 
 @runtime_checkable
@@ -79,10 +85,18 @@ class ClusterCommands(Provider):
                 text = escape_control(f"Go to VM {vm}  {address}")
                 run = partial(screen.go_to, Selection(vm=vm))
                 yield Hit(_USUAL, Content(text), run, text, "Select it on the board")
-        for number, command in enumerate(self._commands(words)):
+        for number, command in enumerate(self._commands_for_list(query) or self._commands(words)):
             if score := command.score(words):
                 score -= number * 1e-7  # equal ones keep their order
                 yield Hit(score, Content(command.text), command.run, command.text, command.help)
+
+    def _commands_for_list(self, query: str) -> list[_Command]:
+        """Return what can be done with the list of VMs in the query, if it has one."""
+        if isinstance(screen := self.screen, MainScreen):
+            for word in query.split():
+                if is_list(screen.cluster, word):
+                    return [*_of_typed_list(screen, word, query.casefold().split())]
+        return []
 
     def _commands(self, words: Sequence[str]) -> Iterator[_Command]:
         if isinstance(screen := self.screen, MainScreen):
@@ -177,3 +191,59 @@ def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_
             yield _Command(label, spec.tooltip, run, weight, (*others, "all", "cluster", "nodes"))
         else:
             yield _Command(escape_control(f"{label}: {name}"), spec.tooltip, run, weight, others)
+
+
+def _of_typed_list(screen: MainScreen, typed: str, words: Sequence[str]) -> Iterator[_Command]:
+    """Offer commands for a list, or else for its completions, or else say what is wrong."""
+    cluster = screen.cluster
+    completions = complete_list(typed, (vm.id for vm in cluster.vms), list_tags(cluster))
+    if not completions or typed in completions:
+        completions = [typed]
+    try:
+        lists = {text: _find_vms(cluster, text) for text in completions[:_MOST_LISTS]}
+    except Unknown as error:
+        warn = partial(screen.controller.runner.warn, str(error))
+        yield _Command(escape_control(error.what), "", warn, other_words=words)
+        return
+    for text, vms in lists.items():
+        yield from _of_list(screen, escape_control(text), vms, words)
+
+
+def _find_vms(cluster: Cluster, typed: str) -> tuple[str, ...]:
+    names = parse_list(cluster, [typed]).names
+    return tuple(dict.fromkeys(find_vm(cluster, name).id for name in names))
+
+
+def _of_list(
+    screen: MainScreen, text: str, vms: tuple[str, ...], words: Sequence[str]
+) -> Iterator[_Command]:
+    mark = partial(screen.board.toggle, *({*vms} - screen.board.marked))
+    yield _Command(f"Mark: {text}", "Marked VMs move or stop together", mark, _HERE)
+    if len(words) == 1 or screen.cluster.history_position is not None:
+        return
+    pick_up, about = SPECS["pick_up"], "Shows the plan first"
+    for node in screen.cluster.nodes:
+        move = partial(screen.controller.move_action.dropped, vms, node.name)
+        label = f"Move {text} to {escape_control(node.name)}"
+        yield _Command(label, about, move, _USUAL, pick_up.other_words)
+    for spec in SPECS.values():
+        if not spec.takes_marks or spec is pick_up:
+            continue
+        for label, names in _group_by_label(screen, spec, vms).items():
+            run = partial(screen.controller.begin, spec.name, Selection(marked=names))
+            others = (*spec.other_words, *words_for_label(label))
+            yield _Command(f"{label}: {text}", about, run, _USUAL, others)
+
+
+def _group_by_label(
+    screen: MainScreen, spec: ActionSpec, vms: Sequence[str]
+) -> dict[str, frozenset[str]]:
+    """Group the VMs by what the action does to them: the same one starts some, and stops others.
+    A VM that it does not suit is in every group, so that the plan says why it is skipped."""
+    groups: dict[str | None, set[str]] = {}
+    for vm in vms:
+        label = spec.by_state(screen.cluster, Selection(vm=vm)) if spec.by_state else spec.label
+        groups.setdefault(label, set()).add(vm)
+    skipped = groups.get(None, set())
+    possible = {label: frozenset(names | skipped) for label, names in groups.items() if label}
+    return possible or {spec.label: frozenset(vms)}

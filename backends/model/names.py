@@ -8,6 +8,12 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import Unknown
 from backends.model.text import any_of, some_of
 
+TAG = "tag:"
+
+
+def looks_like_list(typed: str) -> bool:
+    return "," in typed or typed.casefold().startswith(TAG)
+
 
 def resolve(
     typed: str, names: Mapping[str, str | None], kind: str, place: str = "this cluster"
@@ -28,7 +34,9 @@ def resolve(
         return matching[0]
     if matching:
         raise Unknown(f"{typed!r} names more than one {kind}", fix=f"write {any_of(matching)}")
-    if nearest := _nearest(typed.casefold(), spellings):
+    if looks_like_list(typed):
+        fix = f"name a single {kind} here"
+    elif nearest := _nearest(typed.casefold(), spellings):
         fix = f"did you mean {any_of(nearest)}?"
     else:
         fix = f"the {kind.replace(' or', 's and')}s are: {some_of(sorted(names)) or 'none'}"
@@ -56,5 +64,10 @@ def find_vm(cluster: Cluster, typed: str) -> VM:
         if any(each.name == typed for each in node.unmanaged_domains):
             fix = f"it runs on {node.name} without a resource: `vmferry adopt {typed}` makes one"
             raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
-    name = resolve(typed, names, "VM")
+    try:
+        name = resolve(typed, names, "VM")
+    except Unknown as error:
+        if any(typed in vm.tags for vm in cluster.vms):
+            error.fix = f"{error.fix} (for all VMs with that tag, write {TAG}{typed})"
+        raise
     return next(vm for vm in cluster.vms if vm.id == name)

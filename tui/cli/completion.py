@@ -43,7 +43,7 @@ _PLAIN = re.compile(r"[\w.:@-]+")
 """Only such names are completed: a shell would treat other characters as its own."""
 
 Names = dict[str, list[str]]
-"""The names of `nodes`, of `vms`, and of running `domains` without a resource."""
+"""The names of `nodes`, of `vms`, of their `tags`, and of running `domains` without a resource."""
 Completer = Callable[[click.Context, click.Parameter, str], list[str]]
 
 
@@ -55,6 +55,19 @@ def names_of(*kinds: str) -> Completer:
             names = _names(ctx, needs_domains="domains" in kinds)
             return _matching(incomplete, (name for kind in kinds for name in names.get(kind, ())))
         return []
+
+    return complete
+
+
+def lists_of_vms(*other_kinds: str) -> Completer:
+    """Complete the last item of a list of VMs, or a single name of the other kinds."""
+
+    def complete(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
+        from backends.model.lists import complete_list
+
+        vms, tags = (names_of(kind)(ctx, parameter, "") for kind in ("vms", "tags"))
+        others = names_of(*other_kinds)(ctx, parameter, incomplete)
+        return [*complete_list(incomplete, vms, tags), *others]
 
     return complete
 
@@ -138,7 +151,10 @@ async def _query(
 
 
 def _write(file: Path, cluster: Cluster) -> None:
+    from backends.model.lists import list_tags
+
     names = {
+        "tags": list_tags(cluster),
         "nodes": [node.name for node in cluster.nodes],
         "vms": [vm.id for vm in cluster.vms],
         "domains": [each.name for node in cluster.nodes for each in node.unmanaged_domains],

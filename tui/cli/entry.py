@@ -27,6 +27,11 @@ COMPLETE = "_VMFERRY_COMPLETE"
 def main(args: Sequence[str] | None = None, *, connect: Connect = connect_live) -> NoReturn:
     """Run the command line and exit with its code."""
     if COMPLETE in os.environ:
+        from click.shell_completion import add_completion_class
+
+        from tui.cli.bash import BashCompletion
+
+        add_completion_class(BashCompletion)
         discard_output(STDERR)  # the operator is typing there
     sys.exit(run_command_line(sys.argv[1:] if args is None else args, connect))
 

@@ -16,7 +16,7 @@ from tui.cli.exits import ExitCode
 from tui.cli.options import Command
 from tui.cli.output import STDERR, STDOUT, discard_if_terminal_lost, discard_output
 from tui.cli.session import Session
-from tui.cli.suggestions import corrected, intended_command, is_known_host
+from tui.cli.suggestions import intended_command, is_known_host, suggest
 
 SECTIONS = {
     "Commands that change nothing": (
@@ -49,7 +49,7 @@ the same name."""
 
 COMMANDS = tuple(chain.from_iterable(SECTIONS.values()))
 
-UNLISTED = frozenset({"migrate"})
+UNLISTED = frozenset({"migrate", "preview"})
 """Commands that only the manual lists, because a newer one does the same."""
 
 FORMER_NAMES = {"fenced": "confirm-fencing"}
@@ -76,6 +76,8 @@ NOT_YET = frozenset({"record", "replay"})
 
 class Group(Command, click.Group):
     """If the first word is not a command, it is a HOST, and the board opens."""
+
+    lists_common_options = True
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(COMMANDS)
@@ -121,7 +123,7 @@ class Group(Command, click.Group):
             return
         raise Unknown(
             f"there is no command {word!r}",
-            fix=f"did you mean `{corrected(intended, others, COMMANDS)}`? "
+            fix=f"did you mean {suggest(word, intended, others, COMMANDS)}? "
             f"If it is a host: --host {word}",
         )
 

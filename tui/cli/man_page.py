@@ -9,7 +9,7 @@ import click
 
 from tui.cli.exits import ExitCode
 from tui.cli.group import HOST, MANUAL, SECTIONS, vmferry
-from tui.cli.options import COMMON, CONNECTION, Command
+from tui.cli.options import COMMON, CONNECTION, LISTS, Command
 
 _FILES = (
     ("~/.config/vmferry/config.toml", "The configuration."),
@@ -29,7 +29,7 @@ def _page(ctx: click.Context) -> Iterator[str]:
     yield from _section("NAME", [r"vmferry \- " + _text(summary.rstrip("."))])
     usage = (r"\fBvmferry\fR [\fIHOST\fR]...", r"\fBvmferry\fR \fICOMMAND\fR ...")
     yield from _section("SYNOPSIS", [usage[0], ".br", usage[1]])
-    yield from _section("DESCRIPTION", _joined([*paragraphs, HOST]))
+    yield from _section("DESCRIPTION", _joined([*paragraphs, HOST, LISTS]))
     (_, own), *common = vmferry.sections(ctx).items()
     yield from _section("OPTIONS", _terms(own))
     for title, names in SECTIONS.items():

@@ -18,10 +18,12 @@ F = TypeVar("F", bound=Callable[..., Any])
 COMMON = "Common options"
 CONNECTION = "Connection options"
 
+SEVERAL = "VM[,VM...]"
+LISTS = "Separate several VMs with commas. tag:NAME stands for all VMs with that Pacemaker tag."
+
 
 class EverywhereOption(click.Option):
-    """An option that every command has. The help lists it in its `section`, below the command's
-    own options."""
+    """An option that every command has. The help lists it once, in its `section`."""
 
     def __init__(self, *names: Any, section: str = CONNECTION, **attributes: Any) -> None:
         super().__init__(*names, **attributes)
@@ -32,7 +34,8 @@ class Command(click.Command):
     """A command whose help groups the options, and ends with examples."""
 
     common_sections: tuple[str, ...] = (CONNECTION, COMMON)
-    """Which of the options that every command has are of use to this one. The help lists these."""
+    """Which of the options that every command has are of use to this one."""
+    lists_common_options = False
 
     def __init__(self, *args: Any, examples: Mapping[str, str] | None = None, **kw: Any) -> None:
         """`examples`: command lines, and what they do."""
@@ -54,10 +57,24 @@ class Command(click.Command):
                 found.get(title, []).append(record)
         return {title: records for title, records in found.items() if records}
 
+    def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        super().format_help_text(ctx, formatter)
+        takes_list = any("[," in (each.metavar or "") for each in self.params)
+        if takes_list:
+            formatter.write_paragraph()
+            with formatter.indentation():
+                formatter.write_text(LISTS)
+
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         for title, records in self.sections(ctx).items():
+            if title in self.common_sections and not self.lists_common_options:
+                continue
             with formatter.section(title):
                 formatter.write_dl(records)
+        if self.common_sections and not self.lists_common_options:
+            formatter.write_paragraph()
+            with formatter.indentation():
+                formatter.write_text("`vmferry --help` lists the options that all commands take.")
         if self.examples:
             with formatter.section("Examples"):
                 for line, what in self.examples.items():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Sequence
 from difflib import get_close_matches
+from itertools import takewhile
 from pathlib import Path
 
 import click
@@ -14,6 +15,14 @@ from tui.synonyms import OTHER_WORDS
 _OPTIONS = {"help": "--help", "version": "--version"}
 _HOSTS = frozenset({"consul"})
 """Usual names of hosts that look like a misspelt command."""
+_NOT_ONLY_FOR_VMS = {"restart": ("reboot", "reset"), "stop": ("shutdown",), "start": ("boot",)}
+"""The other words for a command that are also said of nodes. Only the cluster could tell which is
+meant, and it has not been asked yet."""
+_FOR_THE_CLUSTER = {
+    "restart": "rolling-reboot",
+    "stop": "shutdown-cluster",
+    "start": "start-cluster",
+}
 _CLOSE = 0.75
 """How similar two words are, from 0 to 1, so that one may be a misspelling of the other."""
 
@@ -31,13 +40,32 @@ def intended_command(word: str, commands: Collection[str]) -> str | None:
     return known[close[0]] if close else None
 
 
-def corrected(intended: str, arguments: Sequence[str], commands: Collection[str]) -> str:
-    """The command line that was probably meant. `help migrate` becomes `migrate --help`."""
+def suggest(
+    word: str,
+    intended: str,
+    arguments: Sequence[str],
+    commands: Collection[str],
+    program: str = "vmferry",
+) -> str:
+    """Quote the command lines that were probably meant. `help move` becomes `move --help`."""
+
+    def quote(*words: str) -> str:
+        return f"`{program} {shlex.join(words)}`"
+
     if intended in _OPTIONS.values():
-        words = [*(word for word in arguments[:1] if word in commands), intended]
-    else:
-        words = [intended, *arguments]
-    return shlex.join(["vmferry", *words])
+        return quote(*(each for each in arguments[:1] if each in commands), intended)
+    if not get_close_matches(word.lower(), _NOT_ONLY_FOR_VMS.get(intended, ()), 1, _CLOSE):
+        return quote(intended, *arguments)
+
+    # Options are left out: a --yes that was meant for a VM must not be pasted for the cluster.
+    names = list(takewhile(lambda each: not each.startswith("-"), arguments))
+    wider = _FOR_THE_CLUSTER[intended]
+    if names == ["cluster"]:
+        return quote(wider)
+    for_vm = f"{quote(intended, *names or ['VM'])} for a VM"
+    if wider == "rolling-reboot":
+        return f"{for_vm}, or {quote(wider, *names or ['NODE'])} for a node"
+    return f"{for_vm}, or {quote(wider)} for the whole cluster"
 
 
 def is_known_host(word: str, ssh_config: Path | None, known_hosts: Path | None) -> bool:

@@ -123,7 +123,8 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
     arrives = any(action.target == last.node and not action.is_blocked for action in own)
     if last.until == Outcome.PREFERRED and elsewhere and not arrives:
         return (
-            f"Pacemaker would not move {name} there: `vmferry preview {name} {last.node}` says why"
+            f"Pacemaker would not move {name} there: "
+            f"`vmferry move {name} {last.node} --dry-run` says why"
         )
     return None
 

@@ -42,6 +42,8 @@ from backends.pacemaker.cib.reversal import (
 )
 
 _MOST_TARGETS = 3
+NEEDS_NO_FIX = "lacks no setting"
+"""How the reason begins for which a plan for several VMs skips one that is set up already."""
 
 
 class Fit(Struct, frozen=True):
@@ -51,6 +53,14 @@ class Fit(Struct, frozen=True):
     remaining: tuple[Remark, ...] = ()
     update: DefinitionUpdate = DefinitionUpdate()
 
+    @property
+    def has_obstacle(self) -> bool:
+        return bool(self.obstacle or self.update.obstacle)
+
+    @property
+    def is_needless(self) -> bool:
+        return not (self.intent.edits or self.update.commands or self.has_obstacle)
+
 
 async def propose_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
     """Propose the settings that let a VM migrate live. The proposal is refused if nothing is
@@ -58,9 +68,22 @@ async def propose_fit(context: Context, name: str, *, as_running: bool = False) 
     return await complete(await _draft_fit(context, name, as_running=as_running))
 
 
-async def propose_fits(context: Context, vms: Sequence[str]) -> Series:
+async def propose_fits(context: Context, vms: Sequence[str], *, as_running: bool = False) -> Series:
     """Propose the same for several VMs."""
-    return await complete(await draft_series(context, vms, _draft_fit, "Fix {0}", "fixing {0}"))
+    draft_one = partial(_draft_part, as_running=as_running)
+    return await complete(await draft_series(context, vms, draft_one, "Fix {0}", "fixing {0}"))
+
+
+async def _draft_part(context: Context, name: str, *, as_running: bool) -> Proposal[Fit]:
+    """Draft one fix of several. Of a skipped VM, the plan shows nothing but the refusal."""
+    draft = await _draft_fit(context, name, as_running=as_running)
+    plan = draft.plan
+    if plan.is_needless:
+        rest = f"; `vmferry fix {name}` names what else to do" if plan.remaining else ""
+        return replace(draft, refusal=f"{name} {NEEDS_NO_FIX}{rest}")
+    if draft.refusal and plan.obstacle:
+        return replace(draft, refusal=f"{draft.refusal}; {plan.obstacle}")
+    return draft
 
 
 async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:

@@ -73,7 +73,7 @@ def failed_move(
             fix = "nothing is left to do"
         case MoveOutcome.IGNORED:
             what = f"Pacemaker did nothing more for the move: {now}"
-            fix = f"`vmferry preview {intent.vm}` shows where it can go"
+            fix = f"`vmferry move {intent.vm} {intent.target} --dry-run` shows what prevents it"
         case _:
             what = f"the move {end.value}: {now}"
             fix = f"{why}; its constraint was removed"

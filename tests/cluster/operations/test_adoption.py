@@ -66,6 +66,11 @@ def listed(lab: Lab, *options: str) -> list[str]:
     return [n for n in lab.nodes if "wiki" in lab.run(n, "virsh", "list", "--name", *options)]
 
 
+def add_tag(lab: Lab, tag: str, vm: str) -> None:
+    tags = f'<tags><tag id="{tag}"><obj_ref id="{vm}"/></tag></tags>'
+    modify(lab, f"<configuration>{tags}</configuration>")
+
+
 def transport_owners(lab: Lab) -> list[str]:
     path = ".//primitive[@id='wiki']//nvpair[@name='migration_transport']/../.."
     return [each.tag for each in lab.cib().iterfind(path)]
@@ -87,10 +92,13 @@ def one_boot(lab: Lab) -> Iterator[None]:
 def test_a_guest_is_adopted_migrated_and_released(site: Lab, operator: Operator) -> None:
     define(site)
     site.run("charlie", "virsh", "autostart", "wiki")
+    add_tag(site, "shared", "web1")
     before = configuration(site)
     with one_boot(site):
         operator.run("adopt", "wiki", "--yes").expect(DONE)
         assert (listed(site), listed(site, "--autostart")) == (["charlie"], [])
+        add_tag(site, "shared", "wiki")
+        add_tag(site, "own", "wiki")
         operator.run("migrate", "wiki", "bravo", "--yes").expect(DONE)
         operator.run("release", "wiki", "--yes").expect(DONE)
     assert listed(site) == listed(site, "--persistent") == ["bravo"]

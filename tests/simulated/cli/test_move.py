@@ -46,7 +46,7 @@ def test_several_vms_move_live_with_one_plan(vmferry: Vmferry) -> None:
     [
         ("move web1 legacy-erp bravo", 4, "legacy-erp"),
         ("move web1 wbe2 bravo", 2, "no VM 'wbe2'"),
-        ("migrate web1 vpn bravo", 2, "`vmferry move VM… NODE` takes several"),
+        ("migrate web1 vpn bravo", 2, "separate several VMs with commas"),
         ("move 192.0.2.1 bravo", 2, "no running VM is known to have the address 192.0.2.1"),
     ],
 )

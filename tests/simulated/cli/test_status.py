@@ -92,7 +92,7 @@ def test_what_is_not_known_is_null_and_never_zero(vmferry: Vmferry) -> None:
     assert values == ["web01", "alpha", "requested"]
     stated = {"id", "state", "live_migration", "orphan", "managed", "failed", "constraints"}
     vm = document["vms"][0]
-    assert vm.pop("found_on") == []
+    assert vm.pop("found_on") == vm.pop("tags") == []
     assert (vm.pop("guest"), vm.pop("moves")) == ("not known", "stays")
     assert all(vm[key] is None for key in vm.keys() - stated)
     assert vm["live_migration"] == {"possible": None, "reason": None}

@@ -160,8 +160,9 @@ def test_help_announces_what_works_and_nothing_else(vmferry: Vmferry) -> None:
     ended = vmferry("--help")
     assert ended.code == 0
     assert sorted(re.findall(r"^  ([\w-]+)  ", before_the_options(ended.out), re.M)) == sorted(
-        {*COMMANDS} - {"migrate"}
+        {*COMMANDS} - {"migrate", "preview"}
     )
+    assert "--log FILE" in ended.out and "--known-hosts" in ended.out
     assert not [word for word in NOT_YET if re.search(rf"\b{word}\b", ended.out)]
 
 
@@ -174,13 +175,11 @@ def test_no_description_of_a_command_is_cut_off(
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_help_of_a_command_has_the_options_that_are_of_use_to_it(
-    vmferry: Vmferry, command: str
-) -> None:
+def test_the_help_of_a_command_refers_to_the_common_options(vmferry: Vmferry, command: str) -> None:
     ended = vmferry(command, "--help")
     assert ended.code == 0
-    assert ("--log FILE" in ended.out) == (command != "completion")
-    assert ("--known-hosts" in ended.out) == (command not in ("completion", "demo"))
+    assert ("`vmferry --help`" in ended.out) == (command != "completion")
+    assert not re.search("--log FILE|--known-hosts|no effect", ended.out)
 
 
 @pytest.mark.parametrize("command", COMMANDS)

@@ -129,3 +129,20 @@ async def test_a_domain_is_found_a_node_is_rebooted_and_q_quits(journal, monkeyp
         await operator.until(lambda: quits, "quit")
         await choose_first(operator, "reboot alpha")
         await operator.until_sees("[ ] 1   bravo")
+
+
+@pytest.mark.parametrize(
+    ("typed", "found", "then"),
+    [
+        ("move web1,web2 charlie", "Move web1,web2 to charlie", "2 VMs move live"),
+        ("stop tag:we", "Shut down: tag:web", "to stop web1 and web2"),
+        ("start tag:dev", "Start: tag:dev", "Start staging"),
+        ("stop tag:prd", "no VM has the tag 'prd'", "did you mean prod?"),
+    ],
+)
+async def test_a_command_takes_a_list_of_vms(journal, typed, found, then):
+    async with at_the_app(SimulatedBackend(3, 16, 1, 1.0, "calm"), journal) as operator:
+        await look_for(operator, typed)
+        await operator.until_sees(found)
+        await operator.press("enter")
+        await operator.until_sees(then)

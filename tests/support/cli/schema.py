@@ -90,6 +90,8 @@ class VMSchema(Strict):
     nodes: list[str] | None
     state: VMStateSchema
     live_migration: LiveMigrationSchema
+    description: str | None
+    tags: list[str]
     found_on: list[str]
     pause_reason: str | None
     guest: str

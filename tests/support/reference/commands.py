@@ -7,6 +7,7 @@ import click
 
 from support.reference.markdown import format_code, format_table
 from tui.cli.group import COMMANDS, HOST, SECTIONS, vmferry
+from tui.cli.options import LISTS
 
 SHARED_BY = 5
 """An option with the same help in this many commands is described only once."""
@@ -31,6 +32,7 @@ def describe_commands():
 
     yield "## Common options"
     yield HOST
+    yield LISTS
     for title in vmferry.common_sections:
         yield _format_options(vmferry.sections(root)[title], title)
 

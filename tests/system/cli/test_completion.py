@@ -76,6 +76,8 @@ def test_a_shell_completes_commands_options_and_names(home: Path, shell: str) ->
         terminal.until_sees("vmferry unstandby charlie ")
         terminal.type("--dry\t")
         terminal.until_sees("vmferry unstandby charlie --dry-run ")
+        terminal.type("\x15vmferry stop web1,tag:pr\t")  # Ctrl-U clears the line.
+        terminal.until_sees("vmferry stop web1,tag:prod ")
 
 
 @pytest.mark.parametrize(
@@ -84,6 +86,8 @@ def test_a_shell_completes_commands_options_and_names(home: Path, shell: str) ->
         ("vmferry migr", ["migrate"]),
         ("vmferry migrate web", ["web1", "web2"]),
         ("vmferry migrate web1 b", ["bravo"]),
+        ("vmferry move web1,web", ["web1,web2"]),
+        ("vmferry ban tag : prod b", ["bravo"]),  # as bash splits it
         ("vmferry why mai", ["mail"]),
         ("vmferry doctor --vm mai", ["mail"]),
         ("vmferry evacuate ", ["alpha", "bravo", "charlie"]),

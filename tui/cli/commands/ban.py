@@ -10,19 +10,20 @@ from backends.operations.change.rules import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.change import resource_id, run_change, takes_consent
+from tui.cli.runner.lists import VMS
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 
 
 @click.command(
     cls=Command,
-    short_help="Ban a VM from a node temporarily.",
+    short_help="Ban a VM from a node, or lift the ban.",
     examples={
         "vmferry ban web1 alpha --for 2h": "web1 leaves alpha, and may return in two hours",
         "vmferry ban web1 alpha --lift": "web1 may run on alpha again",
     },
 )
-@click.argument("vm", shell_complete=names_of("vms"))
+@VMS
 @click.argument("node", shell_complete=names_of("nodes"))
 @click.option("--for", "lifetime", metavar="TIME", help="How long, such as 90m, 2h or 1d.")
 @click.option("--lift", is_flag=True, help="Remove the ban.")

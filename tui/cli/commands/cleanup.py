@@ -6,7 +6,7 @@ import click
 
 from backends.model.change import ChangeKind
 from backends.operations.change.rules import plan_change
-from tui.cli.completion import names_of
+from tui.cli.completion import lists_of_vms
 from tui.cli.options import Command
 from tui.cli.runner.change import run_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
@@ -18,7 +18,7 @@ from tui.cli.session import Session
     short_help="Clean up the failures of a VM or another resource.",
     examples={"vmferry cleanup web1": "Let Pacemaker try web1 again where it has failed"},
 )
-@click.argument("name", shell_complete=names_of("vms"))
+@click.argument("name", metavar="NAME[,NAME...]", shell_complete=lists_of_vms())
 @takes_consent
 def cleanup(session: Session, given: ChangeOptions, name: str) -> int:
     """Have Pacemaker forget the failures of NAME, a VM or another resource, and check again where

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
-from functools import partial
+from collections.abc import Sequence
 
 import click
 
 from backends.analysis.health.leftovers import require_readable
 from backends.guest import identify_vm
-from backends.operations.move.clear import find_abandoned, propose_clear, require_no_record
-from tui.cli.completion import names_of
+from backends.model.errors import WorkflowFailed
+from backends.model.lists import VMList
+from backends.model.text import some_of
+from backends.operations.move.clear import (
+    find_abandoned,
+    propose_clear,
+    propose_clears,
+    require_no_record,
+)
 from tui.cli.formats.cluster import constraint_document
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
+from tui.cli.runner.lists import VMS, invoke_with_list
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import Invocation, invoke
-from tui.cli.runner.subject import vm_subject
+from tui.cli.runner.run import Invocation
+from tui.cli.runner.subject import vm_subject, vms_subject
 from tui.cli.session import Session
 
 
@@ -26,7 +34,7 @@ from tui.cli.session import Session
         "vmferry clear web1": "Let Pacemaker place web1 freely again",
     },
 )
-@click.argument("vm", shell_complete=names_of("vms"))
+@VMS
 @takes_change_options()
 def clear(session: Session, given: ChangeOptions, vm: str) -> int:
     """Remove the constraints that moves have left on VM, and take back what an abandoned operation
@@ -34,10 +42,39 @@ def clear(session: Session, given: ChangeOptions, vm: str) -> int:
 
     Shows the constraints and what Pacemaker would do without them, and asks first.
     """
-    return invoke(session, given, "clear", partial(_clear, vm))
+    return invoke_with_list(session, given, "clear", vm, _clear)
 
 
-async def _clear(typed: str, cli: Invocation) -> None:
+async def _clear(listed: VMList, cli: Invocation) -> None:
+    if listed.is_single:
+        await _clear_one(listed.named[0], cli)
+        return
+    vms = [await identify_vm(cli.backend, each) for each in listed.names]
+    await _clear_several([*dict.fromkeys(vms)], cli)
+
+
+async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
+    await cli.prepare()
+    cluster, subject = cli.backend.cluster, vms_subject(cli.backend, vms)
+    constraints = {vm.id: vm.constraints for vm in cluster.vms if vm.id in vms}
+    recorded = {name for record in cluster.records for name in (record.resource, record.cause)}
+    with_leftovers = [vm for vm in vms if constraints.get(vm) or vm in recorded]
+    if not with_leftovers:
+        cli.report_needless(subject, f"no move has left a constraint on {some_of(vms)}")
+        return
+    proposal = await propose_clears(cli.context, with_leftovers)
+    cleared = [part.name for part in proposal.plan]
+
+    def require_all() -> None:
+        if skipped := [vm for vm in with_leftovers if vm not in cleared]:
+            raise WorkflowFailed(f"skipped {some_of(skipped)}", fix="the plan says why")
+
+    removed = [constraint_document(each) for vm in cleared for each in constraints[vm]]
+    document = {"vm": None, "constraints": removed, **actions_document(proposal)}
+    await cli.offer(proposal, document, subject, require_complete=require_all)
+
+
+async def _clear_one(typed: str, cli: Invocation) -> None:
     # A resource with a record need not be a VM.
     is_left = any(typed in (r.resource, r.cause) for r in cli.backend.cluster.records)
     name = typed if is_left else await identify_vm(cli.backend, typed)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import fcntl
 import os
-import shlex
 import shutil
 import tempfile
 import time
@@ -26,7 +25,7 @@ from tui.cli.context import takes_session
 from tui.cli.group import COMMANDS, vmferry
 from tui.cli.options import COMMON, Command
 from tui.cli.session import Session
-from tui.cli.suggestions import intended_command
+from tui.cli.suggestions import intended_command, suggest
 
 _PREFIX = "vmferry-demo-"
 _STATE_HOME = "XDG_STATE_HOME"
@@ -94,8 +93,8 @@ class DemoCommand(Command, click.Group):
         is_known = ctx.resilient_parsing or self.get_command(ctx, args[0]) is not None
         intended = None if is_known else intended_command(args[0], known)
         if intended is not None and intended in known:
-            line = shlex.join(["vmferry", "demo", intended, *args[1:]])
-            raise Unknown(f"there is no command {args[0]!r}", fix=f"did you mean `{line}`?")
+            meant = suggest(args[0], intended, args[1:], known, "vmferry demo")
+            raise Unknown(f"there is no command {args[0]!r}", fix=f"did you mean {meant}?")
         return super().resolve_command(ctx, args)
 
     def sections(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 
 import click
 
-from backends.guest import name_at
+from backends.guest import identify_vm
 from backends.model.errors import WorkflowFailed
-from backends.model.names import find_vm
-from backends.operations.fixes.fit import propose_fit
-from tui.cli.completion import names_of
+from backends.model.lists import VMList
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.fixes.fit import NEEDS_NO_FIX, propose_fit, propose_fits
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
+from tui.cli.runner.lists import VMS, invoke_with_list
 from tui.cli.runner.options import ChangeOptions, takes_harmless_options
-from tui.cli.runner.run import Invocation, invoke
-from tui.cli.runner.subject import vm_subject
+from tui.cli.runner.run import Invocation
+from tui.cli.runner.subject import vm_subject, vms_subject
 from tui.cli.session import Session
 
 
@@ -27,7 +30,7 @@ from tui.cli.session import Session
         "vmferry fix web1": "Set it; asks first",
     },
 )
-@click.argument("vm", shell_complete=names_of("vms"))
+@VMS
 @click.option(
     "--as-running",
     is_flag=True,
@@ -44,15 +47,52 @@ def fix(session: Session, given: ChangeOptions, vm: str, *, as_running: bool) ->
     nodes. It shows the difference, keeps the old file, and undoes no edit. Other work on the nodes
     is only named.
     """
-    return invoke(session, given, "fix", partial(_fix, vm, as_running=as_running))
+    return invoke_with_list(session, given, "fix", vm, partial(_fix, as_running=as_running))
 
 
-async def _fix(typed: str, cli: Invocation, *, as_running: bool) -> None:
-    vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
+async def _fix(listed: VMList, cli: Invocation, *, as_running: bool) -> None:
+    vms = [await identify_vm(cli.backend, each) for each in listed.names]
     await cli.prepare()
+    if listed.is_single:
+        await _fix_one(vms[0], cli, as_running=as_running)
+    else:
+        await _fix_several([*dict.fromkeys(vms)], cli, as_running=as_running)
+
+
+async def _fix_several(vms: Sequence[str], cli: Invocation, *, as_running: bool) -> None:
+    proposal = await propose_fits(cli.context, vms, as_running=as_running)
+    subject = vms_subject(cli.backend, vms)
+    needless = {row.vm: row.why for row in proposal.rows if row.why.startswith(NEEDS_NO_FIX)}
+    if len(needless) == len(vms):
+        for vm, why in needless.items():
+            cli.printer.print_text(f"{vm} {why}")
+        cli.report_needless(subject, "no setting is missing")
+        return
+    plans = {part.name: part.plan for part in proposal.plan}
+    fixed = {vm for vm, plan in plans.items() if not plan.has_obstacle}
+    unfit = [vm for vm in vms if vm not in needless and vm not in fixed]
+    obstacle = f"{some_of(unfit)} cannot be made fit yet" if unfit else None
+    if not plans:
+        proposal = replace(proposal, refusal=obstacle)
+
+    def require_fit() -> None:
+        if obstacle:
+            raise WorkflowFailed(obstacle, fix="the plan says why")
+
+    document = {
+        "vm": None,
+        "obstacle": obstacle,
+        "remaining": [each.text for plan in plans.values() for each in plan.remaining],
+        "diff": [line for plan in plans.values() for line in plan.update.diff],
+        **actions_document(proposal),
+    }
+    await cli.offer(proposal, document, subject, require_complete=require_fit)
+
+
+async def _fix_one(vm: str, cli: Invocation, *, as_running: bool) -> None:
     proposal = await propose_fit(cli.context, vm, as_running=as_running)
     plan, subject = proposal.plan, vm_subject(cli.backend, vm)
-    if not (plan.intent.edits or plan.obstacle or plan.update.commands or plan.update.obstacle):
+    if plan.is_needless:
         for remark in plan.remaining:
             cli.printer.print_text(remark.text)
         text = f"the configuration of {vm} needs no fix"
@@ -62,7 +102,7 @@ async def _fix(typed: str, cli: Invocation, *, as_running: bool) -> None:
         return
 
     def require_fit() -> None:
-        if plan.obstacle or plan.update.obstacle:
+        if plan.has_obstacle:
             raise WorkflowFailed(
                 f"{vm} is not fit yet",
                 fix=f"resolve the problems above, then rerun `vmferry fix {vm}`",

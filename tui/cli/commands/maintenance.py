@@ -7,7 +7,7 @@ import click
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.operations.change.rules import plan_change
-from tui.cli.completion import names_of
+from tui.cli.completion import lists_of_vms
 from tui.cli.options import Command
 from tui.cli.runner.change import run_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
@@ -30,7 +30,7 @@ _KINDS = {
         "vmferry maintenance cluster": "Pacemaker leaves everything alone",
     },
 )
-@click.argument("name", shell_complete=names_of("vms", "nodes"))
+@click.argument("name", metavar="NAME[,NAME...]", shell_complete=lists_of_vms("nodes"))
 @click.option("--end", is_flag=True, help="End maintenance mode.")
 @takes_consent
 def maintenance(session: Session, given: ChangeOptions, name: str, end: bool) -> int:

@@ -8,18 +8,21 @@ from functools import partial
 import click
 
 from backends.guest import identify_vm
+from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Unknown
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.steps import (
     Progress,
     Stage,
+    require_node,
 )
 from backends.operations.move.in_place import InPlace, propose_in_place, rests_on
 from backends.operations.move.proposal import MoveOptions, propose_move
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document, move_document
 from tui.cli.options import Command
+from tui.cli.runner.lists import VMS, read_list
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
 from tui.cli.runner.subject import Subject, node_subject, vm_subject
@@ -33,7 +36,7 @@ PROTECT = click.option(
 KEEP = click.option(
     "--keep", is_flag=True, help="Keep the constraint of the move, so that VM prefers NODE."
 )
-_SEVERAL = "`vmferry move VM… NODE` takes several"
+_SEVERAL = "separate several VMs with commas"
 
 
 @click.command(
@@ -44,7 +47,7 @@ _SEVERAL = "`vmferry move VM… NODE` takes several"
         "vmferry migrate web1 bravo": "Move web1 to bravo; asks first",
     },
 )
-@click.argument("vm", shell_complete=names_of("vms"))
+@VMS
 @click.argument("node", shell_complete=names_of("nodes"))
 @PROTECT
 @KEEP
@@ -57,20 +60,30 @@ def migrate(
     Shows the plan and asks first. Ctrl-C detaches; running migrations continue.
     """
     if session.is_demo and session.options.hosts:
-        raise Unknown("migrate takes one VM, and the demo no HOST", fix=_SEVERAL)
+        raise Unknown("the demo takes no HOST", fix=_SEVERAL)
     options = MoveOptions(protect, keep)
     return invoke(session, given, "migrate", partial(move_vms, [vm], node, options))
 
 
 async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: Invocation) -> None:
     backend = cli.backend
-    vms = list(dict.fromkeys([await identify_vm(backend, each) for each in typed]))
+    listed = read_list(cli, typed)
+    named = [await identify_vm(backend, each) for each in listed.named]
+    vms = list(dict.fromkeys([*named, *listed.members]))
     if backend.cluster.node(node) is None and backend.cluster.vm(node) is not None:
         raise Unknown(f"no node {node!r} in this cluster: that is a VM", fix=_SEVERAL)
     await cli.prepare()
     subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
-    if vms[1:]:
+    if vms[1:] or listed.tagged:
         subject, left_behind = node_subject(backend, node, vms), partial(_left_of_queue, node)
+    # A tag often includes VMs that are switched off. They must not keep the others from moving.
+    if off := [vm for vm in vms if vm not in named and _is_switched_off(backend.cluster, vm)]:
+        require_node(backend.cluster, node)
+        cli.printer.print_text(f"leaving out {all_of(off)} (shut down)")
+        vms = [vm for vm in vms if vm not in off]
+    if not vms:
+        cli.report_needless(subject, "none of these VMs is running")
+        return
     there = tuple(vm for vm in vms if rests_on(backend.cluster, vm, node))
     in_place = InPlace(there, node, keep=options.keep, protect=options.protect)
     moving = [vm for vm in vms if vm not in there]
@@ -81,6 +94,11 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
         cli.printer.print_text(_describe_place(in_place))
     proposal = await propose_move(cli.context, moving, node, replace(options, in_place=in_place))
     await cli.offer(proposal, move_document(proposal), subject, left_behind=left_behind)
+
+
+def _is_switched_off(cluster: Cluster, name: str) -> bool:
+    vm = cluster.vm(name)
+    return vm is not None and vm.state is VMState.STOPPED and vm.is_disabled
 
 
 async def _stay(cli: Invocation, in_place: InPlace, subject: Subject) -> None:

@@ -8,9 +8,9 @@ import click
 
 from backends.operations.move.proposal import MoveOptions
 from tui.cli.commands.migrate import KEEP, PROTECT, move_vms
-from tui.cli.completion import names_of
+from tui.cli.completion import lists_of_vms
 from tui.cli.context import takes_session
-from tui.cli.options import Command
+from tui.cli.options import SEVERAL, Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import invoke
 from tui.cli.session import Session
@@ -21,13 +21,14 @@ from tui.cli.session import Session
     short_help="Move one VM or several to a node.",
     examples={
         "vmferry move web1 bravo": "Move web1 to bravo; asks first",
-        "vmferry move web1 dns1 bravo --host alpha": "Move both, in the cluster of alpha",
+        "vmferry move web1,dns1 bravo --host alpha": "Move both, in the cluster of alpha",
+        "vmferry move tag:web bravo --dry-run": "Show what moving all VMs with that tag would do",
     },
 )
 @click.argument(
-    "vms", metavar="VM...", nargs=-1, required=True, shell_complete=names_of("vms", "nodes")
+    "vms", metavar=SEVERAL, nargs=-1, required=True, shell_complete=lists_of_vms("nodes")
 )
-@click.argument("node", shell_complete=names_of("vms", "nodes"))
+@click.argument("node", shell_complete=lists_of_vms("nodes"))
 @PROTECT
 @KEEP
 @takes_change_options(hosts=takes_session)

@@ -13,8 +13,6 @@ restart = vm_command(
 
     Shows which other guests would be stopped because they depend on it, and asks first. VM may
     also be another resource, a group or a clone.
-
-    Separate several VMs with commas. A further word is a HOST, unless -c names the cluster.
     """,
     {"vmferry restart web1 --dry-run": "Show which other VMs would be stopped"},
 )

@@ -13,8 +13,6 @@ start = vm_command(
 
     Removes the target role that keeps it stopped. Shows what else Pacemaker would do, and asks
     first.
-
-    Separate several VMs with commas. A further word is a HOST, unless -c names the cluster.
     """,
     {"vmferry start staging": "Start staging where Pacemaker places it"},
 )

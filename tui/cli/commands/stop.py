@@ -6,9 +6,9 @@ import click
 
 from backends.model.change import ChangeKind
 from backends.operations.change.rules import plan_change
-from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.runner.change import SEVERAL, resource_id, run_change, takes_consent
+from tui.cli.runner.change import resource_id, run_change, takes_consent
+from tui.cli.runner.lists import VMS
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 
@@ -22,7 +22,7 @@ from tui.cli.session import Session
         "vmferry stop web1 --power-off": "Cut the power to a guest that does not respond",
     },
 )
-@click.argument("vm", metavar=SEVERAL, shell_complete=names_of("vms"))
+@VMS
 @click.option("--power-off", is_flag=True, help="Cut the power instead: unsaved data is lost.")
 @takes_consent
 def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> int:
@@ -30,8 +30,6 @@ def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> in
 
     Shows which other guests would be stopped because they depend on it, and asks first. VM may
     also be another resource, a group or a clone.
-
-    Separate several VMs with commas. A further word is a HOST, unless -c names the cluster.
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
     return run_change(

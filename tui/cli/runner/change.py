@@ -11,9 +11,9 @@ from backends.backend import Backend
 from backends.guest import name_at
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
-from backends.model.errors import Unreachable, WorkflowFailed
+from backends.model.errors import Unknown, WorkflowFailed
+from backends.model.lists import VMList
 from backends.model.names import find_vm
-from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.change.batch import propose_changes
 from backends.operations.change.proposal import propose_change
@@ -22,17 +22,22 @@ from backends.operations.change.rules import plan_change
 from backends.operations.change.vms import why_start_is_futile
 from backends.operations.core.proposal import Proposal
 from backends.operations.core.series import why_nothing_is_left
-from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
+from tui.cli.runner.lists import VMS, invoke_with_list
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.run import Invocation
 from tui.cli.runner.subject import Subject, node_state_words, state_of, state_words, vms_subject
 from tui.cli.session import Session
 
 Choose = Callable[[Cluster, str], Change | str]
 """Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
-SEVERAL = "VM[,VM...]"
+_FOR_NODES = {
+    "restart": "`vmferry rolling-reboot {0}` empties and reboots it",
+    "stop": "`vmferry evacuate {0}` empties it, and `vmferry shutdown-cluster` stops all nodes",
+    "start": "`vmferry unstandby {0}` ends its standby, and `vmferry start-cluster` a shutdown",
+}
+"""What to do instead, for commands that are mistakenly given a node."""
 takes_consent = takes_change_options(
     yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
     allow_reboot="With --yes: accept that such guests will be stopped.",
@@ -54,31 +59,21 @@ def vm_command(
         )
 
     callback.__doc__ = text
-    argument = click.argument("vm", metavar=SEVERAL, shell_complete=names_of("vms"))
     make = click.command(name, cls=Command, short_help=summary, examples=examples)
-    return make(argument(takes_consent(callback)))
+    return make(VMS(takes_consent(callback)))
 
 
 def run_change(
     session: Session, given: ChangeOptions, command: str, typed: str, choose: Choose
 ) -> int:
     """Show the change that was chosen, ask, and carry it out. `typed` may list several VMs."""
-    words, hosts = [typed], click.get_current_context().params.get("host_words", ())
-    is_power = command in ("start", "stop", "restart")
-    if is_power and (session.options.cluster or session.is_demo):  # these exclude a HOST
-        others = tuple(each for each in session.options.hosts if each not in hosts)
-        session = replace(session, options=replace(session.options, hosts=others))
-        words, hosts = [typed, *hosts], ()
 
-    is_connected = False
-
-    async def body(cli: Invocation) -> None:
-        nonlocal is_connected
-        cluster, is_connected = cli.backend.cluster, True
-        for host in (each for each in hosts if cluster.vm(each) and not cluster.node(each)):
-            cli.printer.print_text(f"{host} is read as a HOST. For both VMs, write {typed},{host}")
-        name, *more = [await name_at(cli.backend, each) for each in _split(cluster, words)]
-        if more:
+    async def body(listed: VMList, cli: Invocation) -> None:
+        cluster = cli.backend.cluster
+        name, *more = [await name_at(cli.backend, each) for each in listed.names]
+        if command in _FOR_NODES:
+            _refuse_node(cluster, name, _FOR_NODES[command])
+        if not listed.is_single:
             await _offer_changes(cli, [resource_id(cluster, n) for n in (name, *more)], choose)
             return
         choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
@@ -91,20 +86,17 @@ def run_change(
             change = await _explain_outage(cli.backend, name) or change
         await offer_change(cli, await propose_change(cli.context, change))
 
+    return invoke_with_list(session, given, command, typed, body)
+
+
+def _refuse_node(cluster: Cluster, name: str, advice: str) -> None:
+    """Raise `Unknown` if only a node has this name. A guest node may share it with its VM."""
+    if cluster.node(name) is None:
+        return
     try:
-        return invoke(session, given, command, body)
-    except Unreachable as error:
-        if is_power and hosts and not is_connected:
-            hint = f"if {hosts[0]} is a VM and not a HOST, write {typed},{hosts[0]}"
-            error.fix = "; ".join(filter(None, (error.fix, hint)))
-        raise
-
-
-def _split(cluster: Cluster, words: Sequence[str]) -> list[str]:
-    """Split the words at commas, except for a domain that has one in its name."""
-    domains = {(vm.domain or "").casefold() for vm in cluster.vms}
-    lists = ([word] if word.casefold() in domains else word.split(",") for word in words)
-    return [name for names in lists for name in names if name] or [*words]
+        resource_id(cluster, name)
+    except Unknown:
+        raise Unknown(f"{name} is a node, not a VM", fix=advice.format(name)) from None
 
 
 async def _offer_changes(cli: Invocation, names: Sequence[str], choose: Choose) -> None:

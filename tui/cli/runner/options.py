@@ -85,6 +85,4 @@ def takes_change_options(
     return add
 
 
-takes_harmless_options = takes_change_options(
-    yes="Do not ask.", allow_reboot="Has no effect: this command never stops a guest."
-)
+takes_harmless_options = takes_change_options(yes="Do not ask.", allow_reboot=None)
