@@ -14,6 +14,7 @@ from backends.analysis.moves.verdict import deciding_state
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
+from backends.model.keys import own_key
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.replace import replace
@@ -199,7 +200,7 @@ class MoveAction:
             elif options.keep:
                 text = (
                     f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
-                    "constraint is kept. To remove it later, press c on the card."
+                    f"constraint is kept. To remove it later, press {own_key('c')} on the card."
                 )
                 proposal = replace(proposal, warnings=(text, *proposal.warnings))
             return editor.dialog(proposal, move, _switches(proposal, choices))

@@ -13,6 +13,7 @@ from textual.content import Content
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.keys import own_key
 from backends.model.overview import NodeRow, Overview
 from backends.model.reboot import Pause
 from backends.model.replace import replace
@@ -58,7 +59,7 @@ ROLLING_REBOOT = ActionSpec(
     Scope.CLUSTER,
     command="rolling-reboot",
 )
-_RUNS = "A rolling reboot is running. Press z to stop it after the current node."
+_RUNS = "A rolling reboot is running. Press {} to stop it after the current node."
 
 
 @dataclass(slots=True)
@@ -144,13 +145,15 @@ class RollingRebootAction:
         return len(cluster.nodes) > 1
 
     def objection(self, chosen: Selection) -> str | None:
-        return _RUNS if self._reboot.action is not None else self._queue.objection(alone=True)
+        if self._reboot.action is not None:
+            return _RUNS.format(own_key("z"))
+        return self._queue.objection(alone=True)
 
     def begin(self, chosen: Selection, nodes: Sequence[str] = ()) -> None:
         """Open the plan, with only these nodes ticked if any are given."""
         runner = self._runner
         if self._reboot.action is not None:
-            runner.warn(_RUNS)
+            runner.warn(_RUNS.format(own_key("z")))
         elif unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
             runner.propose(
                 "Continue the rolling reboot", partial(self._make_rest, Choices("start"))

@@ -22,6 +22,7 @@ from backends.analysis.health.problems import Problem, ProblemKind
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.power import PowerState
 from backends.model.text import moment_text
 from tui import messages
@@ -61,7 +62,7 @@ from widgets.board.shape import WIDE_LANE
 from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
-_ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
+_ONLY_MARKS = "Nothing is wrong now. Press {} to remove the marks of rebooted guests."
 _ANSWER_S = 15.0
 _RESULT_S = 8.0
 _DETAILS_CELLS = 46
@@ -412,7 +413,7 @@ class MainScreen(Screen[None]):
         if found is None:
             said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
             marked = self.controller.session_events.marked_restarts
-            self._answer(styled(_ONLY_MARKS if marked else said))
+            self._answer(styled(_ONLY_MARKS.format(own_key("A")) if marked else said))
             self._draw()  # what was read last is no longer marked
             return
         stop, title = found
@@ -461,7 +462,11 @@ class MainScreen(Screen[None]):
         if self.controller.power.is_starting:
             self.controller.power.stop_start()
         elif self.controller.power.action is not None:
-            self._answer(styled("A shutdown runs to its end. Afterwards, U starts the cluster."))
+            self._answer(
+                styled(
+                    f"A shutdown runs to its end. Afterwards, {own_key('U')} starts the cluster."
+                )
+            )
         elif reboot.action is not None and not reboot.is_stopping and not is_last:
             reboot.stop_after_node()
         elif reboot.action is not None and (queue is None or queue.finished):

@@ -23,7 +23,7 @@ from widgets.base.styles import ComponentStyles, components
 from widgets.board import drag, messages
 from widgets.board.controller import BoardController
 from widgets.board.css import BOARD_CSS
-from widgets.board.keys import ACTIONS, KEYS, possible, typed_in
+from widgets.board.keys import KEYS, find_action, possible, typed_in
 from widgets.board.model import BoardModel
 from widgets.board.mouse import Mouse
 from widgets.board.navigation import Direction, Position
@@ -355,10 +355,10 @@ class Board(ScrollView, can_focus=True):
         The board's own keys are handled here too: on their way up to the app, where Textual looks
         for bindings, later keys would overtake them.
         """
-        typed = typed_in(event)
+        typed, action = typed_in(event), find_action(event.key)
         if self.dragging and typed is not None:
             self._look_at(self._controller.type(typed))
-        elif event.key not in ACTIONS or not await self.app.run_action(ACTIONS[event.key], self):
+        elif action is None or not await self.app.run_action(action, self):
             return
         event.stop()
         event.prevent_default()

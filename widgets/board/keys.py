@@ -5,6 +5,7 @@ from __future__ import annotations
 from textual import events
 from textual.binding import Binding, BindingType
 
+from widgets.base.keymap import bound_key
 from widgets.board import drag
 
 KEYS: list[BindingType] = [
@@ -39,8 +40,13 @@ KEYS: list[BindingType] = [
             tooltip="Cancel the drag; remove all marks"),
 ]  # fmt: skip
 
-ACTIONS = {binding.key: binding.action for binding in Binding.make_bindings(KEYS)}
+_ACTIONS = {binding.key: binding.action for binding in Binding.make_bindings(KEYS)}
 """By key. Textual's `active_bindings` would check every action of the screen for each key."""
+
+
+def find_action(key: str) -> str | None:
+    """Find what a pressed key does on the board."""
+    return next((action for default, action in _ACTIONS.items() if bound_key(default) == key), None)
 
 
 def typed_in(event: events.Key) -> str | None:

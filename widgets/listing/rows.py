@@ -12,6 +12,7 @@ from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.states import is_stale, silent_nodes
 from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.text import moment_text
 from widgets.base.filter import matches, parse_filter
 from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry
@@ -28,7 +29,7 @@ class QuickFilter(StrEnum):
     @property
     def key(self) -> str:
         """The key that switches it on and off."""
-        return {"unhealthy": "!", "migrating": "~", "marked": "*"}.get(self.value, "")
+        return own_key({"unhealthy": "!", "migrating": "~", "marked": "*"}.get(self.value, ""))
 
 
 PROBLEM_COLUMN = "what is wrong"

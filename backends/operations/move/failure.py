@@ -11,6 +11,7 @@ from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster
 from backends.model.errors import WorkflowFailed
 from backends.model.fencings import list_new_fencings
+from backends.model.keys import own_key
 from backends.model.text import some_of
 
 
@@ -28,7 +29,7 @@ def failed_move(
     vm = cluster.vm(intent.vm)
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
     # A fencing deletes the failed actions of its node, but not what is recorded.
-    why = f"see what happened with w on the board, or `vmferry why {intent.vm}`"
+    why = f"see what happened with {own_key('w')} on the board, or `vmferry why {intent.vm}`"
     match end:
         case MoveOutcome.REBOOTED:
             what = f"the guest was restarted: {now}"
