@@ -6,7 +6,10 @@ import json
 
 import pytest
 
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model import commands
+from backends.operations.reboot.progress import unfinished_reboot
 from support.cli.scene import calm
 from support.workflow_helpers import found, written
 
@@ -113,3 +116,15 @@ def test_clear_removes_the_constraints_of_a_list_and_no_others(vmferry):
 def test_the_demo_teaches_commas(vmferry, command, code):
     ended = vmferry("demo", command, "web1", "web2", "--dry-run")
     assert ended.code == code and "web1,web2" in ended.err
+
+
+def test_a_rolling_reboot_records_only_the_tagged_vms_that_its_plan_stops(vmferry):
+    """--continue reads these names, so it can neither expand the tag nor stop one shown as live."""
+    backend = SimulatedBackend(3, 2, 1, 100.0, "calm")
+    backend.world.guest("web1").allow_migrate = False
+    backend.world.state.touch(backend.world.guest("web1"))
+    options = ("--shut-down", "tag:web", "--pause", "before", "--yes")
+    ended = vmferry("rolling-reboot", "alpha", *options, on=backend)
+    assert ended.code == 0, ended.err
+    _, intent = unfinished_reboot(Journal.default(), backend.cluster)
+    assert intent.reboot.shut_down == ("web1",)

@@ -13,6 +13,7 @@ from backends.backend import Backend
 from backends.guest import identify_vm
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.lists import VMList
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import some_of
@@ -30,13 +31,14 @@ from backends.operations.reboot.proposal import (
 )
 from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rules import RollingRebootPlan
-from tui.cli.completion import names_of
+from tui.cli.completion import lists_of_vms, names_of
 from tui.cli.context import takes_session
 from tui.cli.formats.proposal import eta_document
 from tui.cli.formats.reboot import plan_document
-from tui.cli.options import DRY_RUN, Command
+from tui.cli.options import DRY_RUN, SEVERAL, Command
 from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
+from tui.cli.runner.lists import read_list
 from tui.cli.runner.options import (
     ALLOW_OVERFILL,
     ALLOW_STATE_LOSS,
@@ -112,21 +114,22 @@ class _RebootOptions(Struct, frozen=True):
     "--restart",
     "restarted",
     multiple=True,
-    metavar="VM",
-    shell_complete=names_of("vms"),
-    help="If VM cannot migrate live: restart it elsewhere, and again when it returns. Repeatable.",
+    metavar=SEVERAL,
+    shell_complete=lists_of_vms(),
+    help="If VM cannot migrate live: restart it elsewhere, and again when it returns.",
 )
 @click.option(
     "--shut-down",
     multiple=True,
-    metavar="VM",
-    shell_complete=names_of("vms"),
-    help="If VM cannot migrate live: shut it down until its node is back. Repeatable.",
+    metavar=SEVERAL,
+    shell_complete=lists_of_vms(),
+    help="If VM cannot migrate live: shut it down until its node is back.",
 )
 @click.option(
     "--protect",
     is_flag=True,
-    help="Set on-fail=block during each migration: if one fails, its guest keeps running.",
+    help="Set on-fail=block for each migration, even if the configuration file turns that default "
+    "off. It is not kept afterwards.",
 )
 @click.option(
     "--allow-reboot", is_flag=True, help="The same as --restart for each VM that needs it."
@@ -236,6 +239,8 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
             "an earlier rolling reboot has not ended",
             fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         )
+    restarted, shut_down = read_list(cli, requested.restarted), read_list(cli, requested.shut_down)
+    requested = replace(requested, restarted=restarted.named, shut_down=shut_down.named)
     await cli.prepare()
     if requested.update is None:
         requested = replace(requested, update=cli.target.update)
@@ -251,6 +256,9 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
     examination = await find_problems(backend)
     make = partial(_plan, cli.context, examination)
     plan = await make(requested)
+    if plan.undecided and (restarted.tagged or shut_down.tagged):
+        requested = _decide_by_tags(requested, plan.undecided, restarted, shut_down)
+        plan = await make(requested)
     if plan.undecided and given.allow_reboot:
         others = (vm for vms in plan.undecided.values() for vm in vms)
         plan = await make(replace(requested, restarted=(*requested.restarted, *others)))
@@ -280,6 +288,23 @@ async def _plan(
         policy=context.policy,
         found=examination,
     )
+
+
+def _decide_by_tags(
+    requested: _RebootOptions,
+    undecided: Mapping[str, Sequence[str]],
+    restarted: VMList,
+    shut_down: VMList,
+) -> _RebootOptions:
+    """Add the tagged VMs that cannot migrate live. The plan shows the others as live, so a tag
+    gives no consent to stop them later."""
+    for vms in undecided.values():
+        for vm in vms:
+            if vm in shut_down.members:
+                requested = replace(requested, shut_down=(*requested.shut_down, vm))
+            elif vm in restarted.members:
+                requested = replace(requested, restarted=(*requested.restarted, vm))
+    return requested
 
 
 async def _decided(
