@@ -148,6 +148,8 @@ class VmferryApp(App[None]):
         """Improves the fix of the error that no cluster runs on the host."""
         self.other_clusters: Sequence[str] = ()
         """The configured clusters that the palette offers."""
+        self.is_one_of_several = False
+        """Whether this cluster is configured too, beside those."""
         self.on_switch: Callable[[str, str], None] = lambda _cluster, _theme: None
         """Called before the app ends for another cluster. May raise `BadConfiguration`."""
         self.start_warnings: Sequence[str] = ()
@@ -277,6 +279,7 @@ class VmferryApp(App[None]):
         controller.fix_action.watch_stops()
         controller.session_events.last_viewed = self._last_viewed.last(self._cluster_name)
         self._last_viewed.note(self._cluster_name, self._clock())
+        self._main.query_one(StatusLine).is_one_of_several = self.is_one_of_several
         self._connect.leave()
         for warning in self.start_warnings:
             self.notify(escape_control(warning), severity="warning", timeout=30, markup=False)

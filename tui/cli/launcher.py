@@ -53,6 +53,7 @@ def show_board(
     app.start_warnings = [str(error) for error in hook_errors(target.hooks)]
     if switch is not None:
         app.other_clusters, app.on_switch = target.other_clusters, switch.choose
+        app.is_one_of_several = bool(target.name and target.other_clusters)
     asyncio.run(_until_left(app))
     discard_if_terminal_lost()
     return app.return_code or 0

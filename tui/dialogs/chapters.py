@@ -20,6 +20,8 @@ from widgets.base.text import escape_control, fit, widest, wrap
 
 KEY_COLUMN = 14
 _COLUMN = 22
+_LONGEST_ALIGNED = len("Enter")
+"""A longer key shifts only its own line, or the whole column would be cut off."""
 _MOST_LINES = 9
 
 
@@ -74,10 +76,11 @@ def one_page(columns: Sequence[Sequence[Chapter]]) -> Iterator[Content]:
 
     def cells(chapters: Sequence[Chapter]) -> Iterator[Content]:
         for chapter in chapters:
-            key_cells = widest(entry.key for entry in chapter.entries) + 1
+            keys = [entry.key for entry in chapter.entries]
+            key_cells = widest(key for key in keys if len(key) <= _LONGEST_ALIGNED)
             yield Content.styled(chapter.title, "bold")
             for entry in chapter.entries:
-                yield styled(fit(entry.key, key_cells), entry.tone) + entry.words
+                yield styled(f"{entry.key:<{key_cells}} ", entry.tone) + entry.words
             yield Content("")
 
     rows = list(zip_longest(*map(cells, columns), fillvalue=Content("")))

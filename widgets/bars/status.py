@@ -52,6 +52,8 @@ class StatusLine(Widget):
     cluster: reactive[Cluster | None] = reactive(None)
     paused_since: reactive[float | None] = reactive(None, layout=True)
     read_only: reactive[bool] = reactive(False)
+    is_one_of_several: reactive[bool] = reactive(False)
+    """If so, it goes by its configured name: many clusters call themselves `hacluster`."""
     mouse_released: reactive[bool] = reactive(False)
     health: reactive[Health] = reactive(Health())
     rebooting: reactive[frozenset[str]] = reactive(frozenset())
@@ -122,7 +124,8 @@ class StatusLine(Widget):
         it, failover shrinks to a mark, and the other facts are left out. An error takes all room.
         """
         cluster = self.cluster
-        name = escape_control((cluster.name if cluster else None) or self._title)
+        own_name = cluster.name if cluster and not self.is_one_of_several else None
+        name = escape_control(own_name or self._title)
         facts = [Content.styled(name, "bold $primary")]
         if cluster is None:
             return facts

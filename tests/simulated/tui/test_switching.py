@@ -3,8 +3,9 @@
 import pytest
 
 from backends.aio.limits import Pace
-from support.app_operator import at_the_app
+from support.app_operator import Operator, at_the_app
 from support.app_scene import confirm
+from tui.app import VmferryApp
 from tui.cli import board, launcher
 from tui.cli.config import Options
 from tui.cli.entry import run_command_line
@@ -77,3 +78,10 @@ def test_only_the_option_read_only_carries_over(config, monkeypatch, read_only):
     assert second.policy.protect
     assert Pace.setting == 1
     assert second.other_clusters == ("prod", "broken")
+
+
+async def test_one_of_several_clusters_goes_by_its_configured_name(backend, journal):
+    app = VmferryApp(backend, journal, title="staging")
+    app.is_one_of_several = True
+    async with app.run_test() as pilot:
+        await Operator(app, pilot, backend).until_sees("staging  ✔ quorum")
