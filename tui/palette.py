@@ -16,6 +16,7 @@ from backends.model.errors import Unknown
 from backends.model.lists import complete_list, is_list, list_tags, parse_list
 from backends.model.names import find_vm
 from tui.action import ActionSpec
+from tui.actions.power import START_CLUSTER, is_running
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.registry import SPECS
 from tui.screens.main import MainScreen
@@ -176,7 +177,7 @@ def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_
     """An impossible action is listed last. Choosing it says why it is not possible."""
     for spec in SPECS.values():
         name, action = spec.subject(chosen), screen.controller.actions[spec.name]
-        if name is None:
+        if name is None or (spec.name == START_CLUSTER.name and is_running(screen.cluster)):
             continue
         label, run = (
             spec.named(screen.cluster, chosen),

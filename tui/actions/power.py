@@ -73,7 +73,19 @@ class ShutdownAction(_PowerAction):
         self._runner.propose(SHUT_DOWN_CLUSTER.label, make)
 
 
+def is_running(cluster: Cluster) -> bool:
+    """Return whether Pacemaker runs on all nodes, and no shutdown has left anything to start."""
+    if cluster.shutdown or cluster.stale_pacemaker():
+        return False
+    return not list_outside(cluster, list_expected_nodes(cluster))
+
+
 class StartAction(_PowerAction):
+    def objection(self, chosen: Selection) -> str | None:
+        if is_running(self._runner.backend.cluster):
+            return "The cluster is running."
+        return super().objection(chosen)
+
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return bool(cluster.shutdown) and not cluster.power_runs and self._power.action is None
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement
+from backends.analysis.health.advice import list_causes, omit_told_reasons, omit_told_remainders
 from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
@@ -114,7 +115,7 @@ class ExplainAction:
 
     def _current(self, question: _Question) -> Shown:
         """What is said of it by now: while it is read, a timeout comes nearer, or passes."""
-        from tui.actions.why_text import cause_lines, explanation_text, keys_that_help
+        from tui.actions.why_text import cause_lines, explanation_text, keys_that_help, merge_steps
 
         cluster = self._runner.backend.cluster
         subject, now, past = question.subject, question.now, question.past
@@ -124,20 +125,26 @@ class ExplainAction:
             self._runner.ui.run_in_background(GROUP, partial(self._ask, question), exclusive=True)
         if (vm := cluster.vm(subject)) is not None:
             known = placement.of_vm(cluster, vm, None)
+            if vm.node is not None and (known.reasons or known.places):
+                now = known  # Scores are the answer only if there is no other.
             now = replace(now or PlacementReasons(subject, "", ()), text=known.text)
         elif (node := cluster.node(subject)) is not None:
             now = placement.of_node(cluster, node, health.power)
         at, is_past = moment_of(cluster, self._clock()), cluster.history_position is not None
-        helps = () if health.is_at_rest else keys_that_help(cluster, subject)
-        steps, wrong = list(helps), []
-        for cause in health.causes(subject):
-            # A key acts on the selection, so that of another VM is given as its command.
-            is_own = cause.vm in (None, subject)
-            own = [step if is_own else replace(step, key=None) for step in cause.steps]
-            wrong += cause_lines(health, cause, at, () if is_past else own)
-            steps += () if is_past else own
+        causes = list_causes(health, subject)
+        if is_past:  # nothing can be changed there
+            causes = [replace(cause, steps=()) for cause in causes]
+        causes, helps = merge_steps(
+            causes, () if health.power else keys_that_help(cluster, subject)
+        )
+        wrong = [line for cause in causes for line in cause_lines(health, cause, at)]
+        steps = [*helps, *(step for cause in causes for step in cause.steps)]
         keys = {step.key for step in steps if step.key is not None}
-        if past is not None and (keys or vm is None):
+        if now is not None:
+            now = omit_told_reasons(now, causes)
+        if past is not None:
+            past = omit_told_remainders(past, causes)
+        if past is not None and (keys - {"c"} or vm is None):
             # Those keys remove the constraint in a safe order; on a node, `c` has no VM to act on.
             past = replace(past, remainders=())
         keys |= {each.key for each in (past.remainders if past else ()) if each.key is not None}

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from textual.content import Content
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.problems import Health, Problem, Step
+from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
 from backends.analysis.health.text import details, headline, step_text
-from backends.analysis.placement import in_words
+from backends.analysis.preconditions import unprotected
 from backends.analysis.states import Presence, presence
 from backends.history.timeline.grouping import FENCED
 from backends.history.why.text import (
@@ -19,10 +19,12 @@ from backends.history.why.text import (
     fixes,
     further_failures,
     outage_text,
+    summary,
 )
 from backends.model.cluster import Cluster
-from backends.model.explanation import Explanation, Place, PlacementReasons
-from backends.model.text import moment_text
+from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.replace import replace
+from backends.model.text import moment_text, with_reason
 from backends.model.timeline import Severity, outages
 from tui.actions.rescue import ABORT
 from tui.actions.tuning import DOWNTIME
@@ -50,8 +52,8 @@ def explanation_text(
     for event in reversed(seen[-_MOST_SEEN:]):
         glyph, tone = MARKS[event.severity]
         lines.append(styled(f"{glyph} {event.text}", tone))
-    if outcome := list(_outcome(past, at) if past else ()):
-        lines += [Content(""), *outcome] if lines else outcome
+    if outcome := list(_outcome(past, at, has_problem=bool(wrong)) if past else ()):
+        lines += [Content(""), *outcome] if lines and outcome[0].plain else outcome
     lines += _past(past, at) if past else ()
     lines += _reasons(now) if now else ()
     return Content("\n").join(lines or [styled("nothing is known about it", Tone.MUTED)])
@@ -63,19 +65,34 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
     if vm is None or cluster.history_position is not None:
         return ()
     if cluster.migration(subject) is not None:
+        if unprotected(cluster, vm) is not None:  # It can be neither aborted nor guarded.
+            return (Step("allow a longer pause, so that it can finish", key=DOWNTIME.key),)
         abort = Step("abort the migration without restarting the guest", key=ABORT.key)
         ways = "allow a longer pause" if vm.maintenance else "guard it, or allow a longer pause"
         return (abort, Step(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
     return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
 
-def cause_lines(health: Health, cause: Problem, at: float, steps: Sequence[Step]) -> list[Content]:
+def merge_steps(
+    causes: Sequence[Problem], others: Sequence[Step]
+) -> tuple[list[Problem], list[Step]]:
+    """Add other steps to those of a migration's problem. Return the causes, and the steps left."""
+    offered = {step.key for cause in causes for step in cause.steps}
+    merged, left = list(causes), [step for step in others if step.key not in offered]
+    for place, cause in enumerate(causes):
+        if cause.kind is ProblemKind.COPY:
+            merged[place] = replace(cause, steps=(*cause.steps, *left))
+            return merged, []
+    return merged, left
+
+
+def cause_lines(health: Health, cause: Problem, at: float) -> list[Content]:
     """A cause, its casualties, and the steps that help."""
     mark = problem_mark(health, cause)
     return [
         styled(f"{mark.glyph} {headline(health, cause, at)}", mark.tone),
         *(styled(f"  {line}") for line in details(health, cause, at)),
-        *map(_step, steps),
+        *map(_step, cause.steps),
     ]
 
 
@@ -83,7 +100,7 @@ def _step(step: Step) -> Content:
     return keyed(step.key, step.text) if step.key else keyed("→", step_text(step))
 
 
-def _outcome(past: Explanation, at: float) -> Iterator[Content]:
+def _outcome(past: Explanation, at: float, *, has_problem: bool) -> Iterator[Content]:
     """What happened last, in a sentence, and what it has left."""
     if past.event is None or not past.summary:
         return
@@ -91,10 +108,15 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
     if past.outage is not None and not past.outage.wanted:
         glyph, tone = MARKS[Severity.BAD]
     when = f"{moment_text(past.event.at, at)} " if past.outage is None else ""
-    yield styled(f"{glyph} {when}{past.summary.partition(f'. {CASUALTIES}')[0]}", tone)
+    # Between a problem and its events, a sentence that only quotes them would add nothing.
+    quotation = summary(past.chain or (past.event,), casualties=past.casualties)
+    is_repetition = has_problem and past.outage is None and past.summary == quotation
+    if not is_repetition:
+        yield styled(f"{glyph} {when}{past.summary.partition(f'. {CASUALTIES}')[0]}", tone)
     yield from (styled(f"  {text}", Tone.BAD) for text in further_failures(past, at))
     yield from (styled(f"  Fix: {text}") for text in fixes(past))
-    if past.event.vm is None and len(past.chain) > 1 and past.chain[-2].text not in past.summary:
+    has_cause = past.event.vm is None and len(past.chain) > 1
+    if has_cause and past.chain[-2].text not in past.summary:
         yield styled(f"  This happened because {past.chain[-2].text}", tone)
     for each in past.remainders:
         yield styled(f"⚠ {each.text}", Tone.WARN)
@@ -111,24 +133,13 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
 
 
 def _reasons(now: PlacementReasons) -> Iterator[Content]:
-    if now.reasons:
+    places = [place for place in now.places if place.reasons]
+    if now.reasons or places:
         yield from heading("Placement")
     for reason in now.reasons:
         yield styled(f"  {reason}", Tone.TEXT)
-    if now.places:
-        yield from heading("Scores")
-    width = max((len(place.node) for place in now.places), default=0)
-    for place in now.places:
-        yield _place(place, width)
-
-
-def _place(place: Place, width: int) -> Content:
-    reasons = "; ".join(place.reasons)
-    return Content.assemble(
-        styled(f"  {place.node:{width}}  ", Tone.TEXT),
-        styled(in_words(place.score), Tone.STRONG),
-        styled(f"  {reasons}" if reasons else "", Tone.MUTED),
-    )
+    for place in places:
+        yield styled(with_reason(f"  {place.node}", "; ".join(place.reasons)), Tone.MUTED)
 
 
 def _past(past: Explanation, at: float) -> Iterator[Content]:
@@ -141,6 +152,8 @@ def _past(past: Explanation, at: float) -> Iterator[Content]:
     steps = [(e.at, MARKS[e.severity], f"{e.text}{author(e)}") for e in (*past.chain, *fencings)]
     if past.decision is not None:
         decided = decision_text(past.decision)
+        for entry in past.chain:  # each has a line of its own
+            decided = decided.removesuffix(f": {entry.text}")
         steps.append((past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided))
     for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
         when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)

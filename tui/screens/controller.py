@@ -155,7 +155,9 @@ class Controller:
         since = self.session_events.last_viewed
         if missed := self.session_events.catch_up(entries):
             things = f"{missed} incidents" if missed > 1 else "1 incident"
-            when = moment_text(began if since is None else since, began)
+            when = moment_text(
+                began if since is None else since, self.runner.backend.cluster.taken_at
+            )
             text = f"{things} since {when}. Press n to step through problems and incidents."
             self.runner.ui.notify(text, severity="warning", timeout_s=15)
 

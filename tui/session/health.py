@@ -16,10 +16,11 @@ from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from backends.model.timeline import down_at
-from tui.session.delays import Delays, explain_delays, has_delays
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
+from tui.session.facts import find_causes, has_delays
 from tui.session.forecasts import MigrationWarnings
 from tui.session.history import SessionHistory
 from tui.session.queue import QueueService
@@ -29,7 +30,8 @@ from tui.session.runner import ActionRunner
 GROUP = "mobilities"
 REST_FACTOR = 20.0
 """The pause after asking the scheduler, as a multiple of the time that it took."""
-_DELAYS_GROUP = "delays"
+_CAUSES_GROUP = "causes"
+_CAUSES_WITHIN_S = 15.0
 _DELAYS_EVERY_S = 15.0
 
 
@@ -63,7 +65,9 @@ class HealthMonitor:
         """What the answers are based on."""
         self._asking = False
         self._next_at = 0.0
-        self._delays = Delays()
+        self.causes = HealthInputs()
+        """What the nodes have said about failures and delays."""
+        self._is_finding_causes = False
         self._delays_due_at = 0.0
         self._judge = HealthAssessor()
         self.assessment = Assessment()
@@ -84,17 +88,15 @@ class HealthMonitor:
         is_waiting = any(each.reboots_nodes for each in self._runner.under_way)
         if not only_numbers or self._down_since[0] is not self._session_history.entries:
             self._down_since = self._session_history.entries, self._date_outages(cluster)
-        self._follow_delays(cluster)
-        known = HealthInputs(
-            self._doctor.report,
-            {} if silent else self._mobilities,
-            self._queue.state,
-            frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
-            frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
-            dict(self._session_history.errors_of(cluster)),
-            self._down_since[1],
-            lease_waits=self._delays.lease_waits,
-            fencing_errors=self._delays.fencing_errors,
+        self._follow_causes(cluster)
+        known = replace(
+            self.causes,
+            report=self._doctor.report,
+            mobilities={} if silent else self._mobilities,
+            queue=self._queue.state,
+            rescued=frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
+            rebooting=frozenset(n.name for n in cluster.nodes if is_waiting and is_rebooting(n)),
+            down_since=self._down_since[1],
             left_off=self._reboot.list_left_off(cluster),
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
@@ -114,18 +116,27 @@ class HealthMonitor:
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment
 
-    def _follow_delays(self, cluster: Cluster) -> None:
-        """Look up in the background why a start or a fencing does not end."""
-        # The nodes can only tell about the present.
-        if cluster.history_position is not None or not has_delays(cluster):
-            self._delays, self._delays_due_at = Delays(), 0.0
-        elif self._monotonic() >= self._delays_due_at:
-            self._delays_due_at = self._monotonic() + _DELAYS_EVERY_S
-            work = partial(self._explain_delays, cluster)
-            self._runner.ui.run_in_background(_DELAYS_GROUP, work, exclusive=True)
+    def _follow_causes(self, cluster: Cluster) -> None:
+        """Ask the nodes in the background: once for a failure, and repeatedly during a delay."""
+        is_delayed = has_delays(cluster)
+        if not is_delayed:
+            self.causes, self._delays_due_at = HealthInputs(errors=self.causes.errors), 0.0
+        is_due = is_delayed and self._monotonic() >= self._delays_due_at
+        has_new_failures = any(each not in self.causes.errors for each in cluster.failures)
+        if (is_due or has_new_failures) and not self._is_finding_causes:
+            self._is_finding_causes = True
+            self._runner.ui.run_in_background(_CAUSES_GROUP, partial(self._find_causes, cluster))
 
-    async def _explain_delays(self, cluster: Cluster) -> None:
-        self._delays = await explain_delays(self._runner.backend.present, cluster, _DELAYS_EVERY_S)
+    async def _find_causes(self, cluster: Cluster) -> None:
+        backend, known = self._runner.backend.present, self.causes.errors
+        # They count as asked from now on, so that a bug is not repeated with each state.
+        self.causes = replace(self.causes, errors={**dict.fromkeys(cluster.failures), **known})
+        if has_delays(cluster):
+            self._delays_due_at = self._monotonic() + _DELAYS_EVERY_S
+        try:
+            self.causes = await find_causes(backend, cluster, _CAUSES_WITHIN_S, known_errors=known)
+        finally:
+            self._is_finding_causes = False
         self._runner.ui.redraw()
 
     def _date_outages(self, cluster: Cluster) -> Mapping[str, float]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from inspect import getattr_static
 from math import inf
@@ -13,12 +13,12 @@ from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import SEEN_WITHIN_S
 from backends.history.protocol import HasHistory
 from backends.journal.store import Journal
-from backends.model.cluster import Cluster, Failure
+from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.failures import OperationError
 from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from tui.session.events import RECENT, SessionEvents
+from tui.session.facts import LOOKS_BACK_S, MOST_FILES
 from tui.session.runner import ActionRunner
 
 if TYPE_CHECKING:
@@ -33,9 +33,6 @@ _RECORDED_AFTER_S = 1.5
 """By then the start of a guest is recorded, and others that started with it have been seen."""
 OnRead = Callable[[float, Sequence[Entry]], None]
 """Called with the entries, and since when they were read, epoch seconds."""
-LOOKS_BACK_S = 12 * 3600.0
-MOST_FILES = 200
-"""Older files are not read by themselves in a cluster that decides every second."""
 
 
 class SessionHistory:
@@ -58,7 +55,6 @@ class SessionHistory:
         self.is_reading = getattr_static(runner.backend, "record", None) is not None
         self._failure: str | None = None
         self._expired = ""
-        self._errors: dict[Failure, OperationError | None] = {}
         self._estimated_since = inf
         """The time of the first restart whose downtime has not been looked up."""
         self._all_are_shown = asyncio.Event()
@@ -133,20 +129,6 @@ class SessionHistory:
         self.entries = entries
         self.is_reading, self._failure = False, None
         self._session_events.remember(as_events(fold_moves(entries)))
-        self._runner.ui.redraw()
-
-    def errors_of(self, cluster: Cluster) -> Mapping[Failure, OperationError | None]:
-        """The real errors of its failures; `None` while one is looked up in the background."""
-        if new := [each for each in cluster.failures if each not in self._errors]:
-            self._errors = {each: self._errors.get(each) for each in cluster.failures}
-            self._runner.ui.run_in_background(ERRORS, partial(self._look_up, new, cluster))
-        return self._errors
-
-    async def _look_up(self, failures: Sequence[Failure], cluster: Cluster) -> None:
-        from backends.logs.failures import explain_failures
-
-        errors = await explain_failures(self._runner.backend.present, failures, cluster)
-        self._errors.update(zip(failures, errors, strict=True))
         self._runner.ui.redraw()
 
     def _failed(self, events: Sequence[Event], cluster: Cluster) -> None:

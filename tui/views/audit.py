@@ -44,6 +44,8 @@ class FailoverView(View[LossTable]):
 
     def count(self) -> Count | None:
         """The nodes whose failure would not be survived."""
+        if self.services.health_monitor.assessment.health.is_at_rest:
+            return None  # There is nothing to fail over.
         audit = self.services.audits.audit
         fatal = sum(not report.is_survived for report in audit.reports) if audit else 0
         return Count(fatal, Tone.WARN) if fatal else None

@@ -48,6 +48,8 @@ class FindingsView(View[DoctorView]):
 
     def count(self) -> Count | None:
         """Counted once for each report, since every new state asks for it."""
+        if self.services.health_monitor.assessment.health.is_at_rest:
+            return None  # It would count what was stopped on purpose.
         report = self.services.doctor.report
         if report is not self._counted[0]:
             self._counted = (report, _count(report) if report is not None else None)

@@ -46,7 +46,7 @@ class ProblemsView(View[KeyedTable]):
             self.draw(self._drawn)
 
     def draw(self, cluster: Cluster) -> None:
-        errors = self.services.session_history.errors_of(cluster)
+        errors = self.services.health_monitor.causes.errors
         health = self.services.health_monitor.assessment.health
         self._drawn = cluster if health.down else None
         self._rows = dict(_rows(cluster, health, errors, moment_of(cluster, self.services.clock())))

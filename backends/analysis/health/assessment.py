@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
@@ -9,6 +10,7 @@ from math import inf
 from typing import NamedTuple
 
 from backends.analysis.constraints import SEAPATH, left_over, still_moved, without_preference
+from backends.analysis.health.advice import advise_on_finding
 from backends.analysis.health.causes import (
     QUORUM,
     Errors,
@@ -51,6 +53,7 @@ from backends.model.cluster import (
     Cluster,
     ConstraintKind,
     Failure,
+    HypervisorState,
     Node,
     NodeKind,
     NodeState,
@@ -352,7 +355,15 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
         del silent["libvirt"]
     for source, reason in silent.items():
         text = f"{source} on {name} does not answer: {reason}"
-        yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, node=name, fault=fault)
+        steps = _steps_for_libvirt(node) if source == "libvirt" else ()
+        yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, node=name, fault=fault, steps=steps)
+
+
+def _steps_for_libvirt(node: Node) -> tuple[Step, ...]:
+    if node.hypervisor.state is HypervisorState.UNKNOWN and not node.hypervisor.is_late:
+        return ()  # The node was not reached, so the daemon may be well.
+    units = node.hypervisor.daemons.main or "libvirtd virtqemud"
+    return (Step(f"on {node.name}, check the daemon", f"systemctl status {units}"),)
 
 
 _VM_PROBLEMS = {
@@ -467,7 +478,15 @@ def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
         text = f"{vm.id} {where}: it is banned from {kept}"
         grade = Grade.WARNING if left else Grade.ERROR
         fault = f"VM {vm.id}" if is_down(vm) else ""
-        yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id, fault=fault)
+        steps = _steps_for_bans(vm)
+        yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id, fault=fault, steps=steps)
+
+
+def _steps_for_bans(vm: VM) -> tuple[Step, ...]:
+    if vm.state not in (VMState.RUNNING, VMState.STOPPED):
+        return ()  # During a migration or after its failure, that could restart the guest.
+    clear = shlex.join(("vmferry", "clear", vm.id))
+    return (Step("remove its bans, unless they are on purpose", clear, "c"),)
 
 
 _MOBILITY_PROBLEMS = {
@@ -501,9 +520,10 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
             text = finding.seen if finding.seen.startswith(what) else with_label(what, finding.seen)
             text = with_label(finding.vm, text) if finding.vm else text
             fault = f"{finding.topic}: {finding.check}: {finding.why}"
+            steps = tuple(advise_on_finding(report, finding))
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node
-                yield Problem(grade, ProblemKind.DOCTOR, text, vm, node, fault)
+                yield Problem(grade, ProblemKind.DOCTOR, text, vm, node, fault, finding.why, steps)
 
 
 def _grade_finding(report: Report, finding: Finding) -> Grade | None:

@@ -178,15 +178,20 @@ class Health(Struct, frozen=True):
         return self.down.get(cause.fault, ())
 
     def causes(self, subject: str) -> tuple[Problem, ...]:
-        """Return what is behind the problems of a VM or a node. A lost quorum and a failed fencing
-        concern each: Pacemaker does not get beyond them by itself."""
+        """Return what is behind the problems of a VM or a node. A lost quorum, a failed fencing
+        and a silent Pacemaker concern each."""
         own = self.vms.get(subject) or self.nodes.get(subject, ())
         causes = {each.fault: each for each in self.urgent if each.fault}
         general = (*_STUCK, ProblemKind.SHUT_DOWN) if self.power else _STUCK
-        found = [each for each in self.urgent if each.kind in general]
+        found = [each for each in self.errors if each.kind in (*general, ProblemKind.SILENCE)]
         for each in one_for_each_fault(own):
             cause = causes.get(each.fault, each)
-            found.append(cause if cause.kind in _STANDSTILL or self.casualties(cause) else each)
+            if cause.kind in _STANDSTILL or self.casualties(cause):
+                found.append(cause)
+            elif cause.kind is ProblemKind.SOURCE:
+                found += (cause, each)  # The node has the steps.
+            else:
+                found.append(each)
         return tuple(dict.fromkeys(found))
 
     def touched(self, problem: Problem) -> int:

@@ -30,7 +30,8 @@ def headline(health: Health, cause: Problem, now: float) -> str:
 def unnamed(health: Health, cause: Problem) -> Sequence[Problem]:
     """Return the casualties that the headline only counts."""
     down = health.casualties(cause)
-    return () if down == (cause,) else down
+    is_named = len(down) == 1 and cause.kind is ProblemKind.DOWN
+    return () if is_named else down
 
 
 def casualty_text(down: Problem, now: float) -> str:

@@ -56,7 +56,9 @@ def _list_shutdown(cluster: Cluster, power: Power) -> Iterator[Item]:
     yield _stage("Guests", "; ".join((*count, *facts)), is_done=not facts)
     if list_services(cluster):
         facts = [*_describe_resources(power)]
-        yield _stage("Storage", "; ".join(facts) or "stopped", is_done=not facts)
+        # Only the nodes' marks show that the shutdown has got past Ceph and the like.
+        stopped = "stopped" if cluster.shutdown.nodes else "stopped, as far as Pacemaker manages it"
+        yield _stage("Storage", "; ".join(facts) or stopped, is_done=not facts)
     is_stopped = power.is_at_rest and not power.pacemaker_nodes
     yield _stage("Pacemaker", _describe_pacemaker(cluster, power), is_done=is_stopped)
     are_off = is_stopped and len(power.silent_nodes) == len(list_hosts(cluster))

@@ -266,9 +266,22 @@ def active_on(each: TransitionInput, vm: str) -> tuple[str, ...]:
             newest[operation.node] = operation.rc == 0
         elif operation.task in ("stop", "migrate_to") and operation.succeeded:
             newest[operation.node] = False
-            if operation.target is not None:  # it runs there before that is recorded
+            if operation.target is not None and _is_arriving(each, operation, done):
                 newest[operation.target] = True
     return tuple(node for node, runs in newest.items() if runs)
+
+
+def _is_arriving(each: TransitionInput, operation: Operation, history: Sequence[Operation]) -> bool:
+    """Return whether the guest runs on the operation's target, which has yet to record that.
+
+    Later only the target's own history counts, since `migrate_target` outlasts its fencing.
+    """
+    if operation.task != "migrate_to":
+        return False
+    if each.nodes.get(operation.target or "") is NodeState.OFFLINE:
+        return False
+    on_source = (other for other in history if other.node == operation.node)
+    return not any(other.call_id > operation.call_id and other.succeeded for other in on_source)
 
 
 def vms_down(inputs: Sequence[TransitionInput]) -> Iterator[Entry]:

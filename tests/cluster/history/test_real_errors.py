@@ -29,7 +29,8 @@ def why_after_failure(lab, home):
     text = subprocess.check_output(words, text=True, env=environment, timeout=PATIENCE_S)
     sys.stdout.write(text)
     assert "\nfix: " in text
-    return "\n".join(text.splitlines()[:3])
+    problems, _, past = text.rpartition("\n\n")
+    return "\n".join((*problems.splitlines(), *past.splitlines()[:3]))
 
 
 @contextmanager

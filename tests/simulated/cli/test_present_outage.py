@@ -127,7 +127,7 @@ def test_status_promises_no_live_move_that_it_has_not_checked(vmferry):
         lines = vmferry("status", *options, on=after("calm", 0)).out.splitlines()
         return next(line for line in lines if line.startswith("mail "))
 
-    assert "not checked" in row() and "reboot" in row("--moves")
+    assert "live" not in row() and "reboot" in row("--moves")
 
 
 def test_status_shows_the_health_of_a_node(vmferry):

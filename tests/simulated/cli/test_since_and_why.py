@@ -64,16 +64,17 @@ def test_why_of_a_stranger_is_refused(vmferry: Callable[..., Ended], night: Clus
     assert ended.code != 0 and "no VM or node 'nobody'" in ended.err
 
 
-def test_why_of_now_begins_with_the_outage_and_what_still_stands_in_the_way(
+def test_why_of_now_begins_with_what_still_stands_in_the_way_and_then_the_outage(
     vmferry: Callable[..., Ended],
 ) -> None:
     backend = SimulatedBackend(4, 9, 1, 100, "night")
     ended = vmferry("why", "web1", on=backend)
     assert ended.code == 0
-    first, second = ended.out.splitlines()[:2]
-    assert first.startswith("web1 went down with bravo and stayed down for 4 min")
-    assert "banned from" in first and "(by carl" in first
-    assert "are still set, perhaps on purpose (vmferry clear web1, or c on the board)" in second
+    problem, step, _, outage = ended.out.splitlines()[:4]
+    assert problem.startswith("web1 can run only on bravo")
+    assert "unless they are on purpose" in step and ended.out.count("vmferry clear web1") == 1
+    assert outage.startswith("web1 went down with bravo and stayed down for 4 min")
+    assert "banned from" in outage and "(by carl" in outage
     assert "\nweb1 runs on bravo\n  bravo has the highest score for it (100)\n" in ended.out
     assert "alpha: cli-ban-web1-on-alpha bans it from this node" in ended.out
     assert "also: web1 was rebooted and was down for" in ended.out

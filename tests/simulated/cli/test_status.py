@@ -118,7 +118,7 @@ def test_words_name_every_node_and_vm(vmferry: Vmferry) -> None:
 
 def test_words_say_unknown_and_not_zero(vmferry: Vmferry) -> None:
     out = vmferry("status", on=StillBackend(UNKNOWING)).out
-    row = next(line for line in out.splitlines() if line.startswith("alpha"))
+    row = next(line for line in out.splitlines() if line.startswith("alpha  "))
     assert row.split() == ["alpha", "pending", "–", "–", "–", "0", "unknown"]
 
 

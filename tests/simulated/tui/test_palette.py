@@ -146,3 +146,10 @@ async def test_a_command_takes_a_list_of_vms(journal, typed, found, then):
         await operator.until_sees(found)
         await operator.press("enter")
         await operator.until_sees(then)
+
+
+async def test_a_running_cluster_is_not_offered_a_start(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await look_for(operator, "the cluster")
+        await operator.until_sees("Shut down the cluster")
+        assert not operator.sees("Start the cluster")

@@ -81,6 +81,7 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
         await operator.until_sees("Cluster off", step_s=1)
         for alarm in ("✖", "online?", "unreachable", "Evacuate"):
             assert not operator.sees(alarm)
+        assert {tab.title: tab.badge for tab in operator.main.switcher.tabs()}["Health"] is None
         world.boot("alpha")
         world.boot("bravo")
         await operator.until_sees("no answer from charlie", step_s=1)

@@ -17,8 +17,8 @@ from tui.cli.formats.plugin import Result, State, format_lines, summarize, worst
 from tui.cli.hooks import hook_errors
 from tui.cli.options import Command
 from tui.cli.output import say
-from tui.cli.present import WITHIN_S, look_up, watch_migrations, with_moves
 from tui.cli.session import Session
+from tui.session.facts import WITHIN_S, collect_facts, with_moves
 
 
 @click.command(
@@ -77,8 +77,8 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
         backend.accepts_shutdown = True
         async with asyncio.timeout_at(deadline) as connecting, backend:
             connecting.reschedule(None)
-            cluster = await watch_migrations(backend, await backend.settled(within_s=timeout_s / 5))
-            inputs = await look_up(backend, cluster, min(WITHIN_S, timeout_s / 5))
+            cluster = await backend.settled(within_s=timeout_s / 5)
+            cluster, inputs = await collect_facts(backend, cluster, min(WITHIN_S, timeout_s / 5))
             try:
                 if not quick:
                     async with asyncio.timeout_at(deadline):

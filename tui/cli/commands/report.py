@@ -33,9 +33,9 @@ from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
 from tui.cli.options import Command
 from tui.cli.output import say
-from tui.cli.present import look_up, watch_migrations
 from tui.cli.session import Session
 from tui.cli.times import parse_time
+from tui.session.facts import collect_facts
 
 DEFAULT = "-12h"
 MOST_EXPLANATIONS = 5
@@ -98,8 +98,7 @@ def _private(path: str, flags: int) -> int:
 
 async def _gather(backend: Backend, began: float) -> str:
     async with backend:
-        cluster = await watch_migrations(backend, await backend.settled())
-        known = await look_up(backend, cluster)
+        cluster, known = await collect_facts(backend, await backend.settled())
         entries, explanations, missing = await _past(backend, began)
         material = Material(
             cluster=cluster,

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import click
 
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.causes import Errors, steps_for_failure
+from backends.analysis.health.causes import Errors
 from backends.analysis.health.leftovers import advise_on_record, describe_record
-from backends.analysis.health.problems import Assessment, HealthInputs
+from backends.analysis.health.problems import Assessment, Health, HealthInputs, Problem, ProblemKind
 from backends.analysis.health.sightings import sighting_text
-from backends.analysis.health.text import step_text
 from backends.analysis.hosts import list_missed_sources, needs_libvirt
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
@@ -22,14 +21,15 @@ from backends.model.failures import cite
 from backends.model.fencings import get_local_time
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import UNKNOWN, all_of, bytes_text, clock_text, moment_text, percent_text
+from backends.model.text import UNKNOWN, all_of, bytes_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
 from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
-from tui.cli.present import look_up, require_pacemaker, tell, watch_migrations, with_moves
+from tui.cli.present import require_pacemaker, tell
 from tui.cli.session import Session
+from tui.session.facts import collect_facts, with_moves
 
 if TYPE_CHECKING:
     from backends.backend import Backend
@@ -72,28 +72,40 @@ def status(session: Session, moves: bool, as_json: bool) -> int:
         emit(status_document(cluster, assessment))
         require_pacemaker(cluster)
         return 0
-    if errors := assessment.health.errors:
-        tell(assessment.health, errors, cluster.taken_at)
+    if problems := _list_problems(cluster, assessment.health):
+        tell(assessment.health, problems, cluster.taken_at)
         say("")
     if (power := assessment.health.power) is not None:
         for stage in list_stages(cluster, power):
             say(f"{stage.status.glyph} {stage.name:<10} {stage.text}")
         say("")
     require_pacemaker(cluster)  # The tables would show a saved CIB as the present.
-    _show(cluster, assessment, known.errors)
-    if not moves and any(
-        assessment.mobility_of(vm).kind is MobilityKind.UNKNOWN for vm in cluster.vms
-    ):
+    _show(cluster, assessment, known.errors, moves=moves)
+    if not moves and cluster.vms:
         say("")
-        say("`vmferry status --moves` checks which VMs can move live.", Tone.QUIET)
+        say("`vmferry status --moves` also asks the doctor which VMs can move live.", Tone.QUIET)
     return 0
 
 
 async def _query(backend: Backend, *, moves: bool) -> tuple[Cluster, HealthInputs]:
     async with backend:
-        cluster = await watch_migrations(backend, await backend.settled())
-        known = await look_up(backend, cluster)
+        cluster, known = await collect_facts(backend, await backend.settled())
         return cluster, await with_moves(backend, known) if moves else known
+
+
+def _list_problems(cluster: Cluster, health: Health) -> list[Problem]:
+    """Return the board's problems, with only the first of the sources that share a reason."""
+    problems: list[Problem] = []
+    for problem in health.urgent:
+        reasons = (each.reason for each in cluster.stale if each.node == problem.node)
+        is_repeated = any(_is_told(reason, problems) for reason in reasons)
+        if not (problem.kind is ProblemKind.SOURCE and is_repeated):
+            problems.append(problem)
+    return problems
+
+
+def _is_told(reason: str, problems: Sequence[Problem]) -> bool:
+    return any(problem.text.endswith(f": {reason}") for problem in problems)
 
 
 def headline(cluster: Cluster) -> str:
@@ -106,25 +118,26 @@ def headline(cluster: Cluster) -> str:
     return f"{cluster.name or 'cluster'}: {', '.join(words)}"
 
 
-def staleness(cluster: Cluster) -> Iterator[str]:
+def staleness(cluster: Cluster, told: Sequence[Problem] = ()) -> Iterator[str]:
     """One sentence for each reason why sources of the cluster state do not answer."""
     by_cause: dict[tuple[str, str], list[StaleSource]] = {}
     for stale in list_missed_sources(cluster):
         by_cause.setdefault((stale.source, stale.reason), []).append(stale)
     for (source, reason), group in by_cause.items():
         nodes = ", ".join(stale.node for stale in group if stale.node)
-        since = clock_text(min(stale.since for stale in group))
-        yield f"! {source}{nodes and f' on {nodes}'} has not answered since {since}: {reason}"
+        since = moment_text(min(stale.since for stale in group), cluster.taken_at)
+        why = "" if _is_told(reason, told) else f": {reason}"
+        yield f"! {source}{nodes and f' on {nodes}'} has not answered since {since}{why}"
 
 
-def _show(cluster: Cluster, assessment: Assessment, errors: Errors) -> None:
+def _show(cluster: Cluster, assessment: Assessment, errors: Errors, *, moves: bool) -> None:
     say(headline(cluster), Tone.STRONG)
-    for sentence in staleness(cluster):
+    for sentence in staleness(cluster, assessment.health.urgent):
         say(sentence, Tone.WARNING)
     say("")
     _show_nodes(cluster)
     say("")
-    _show_vms(cluster, assessment)
+    _show_vms(cluster, assessment, moves=moves)
     for title, lines in (
         ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
@@ -182,7 +195,7 @@ def _node_state(node: Node) -> str:
     return f"{node.state.value}{' (DC)' if node.is_dc else ''}{health}{due}"
 
 
-def _show_vms(cluster: Cluster, assessment: Assessment) -> None:
+def _show_vms(cluster: Cluster, assessment: Assessment, *, moves: bool) -> None:
     header = (
         Cell("VM"),
         Cell("NODE"),
@@ -190,13 +203,16 @@ def _show_vms(cluster: Cluster, assessment: Assessment) -> None:
         Cell("VCPUS", right=True),
         Cell("MEMORY", right=True),
         Cell("CPU", right=True),
-        Cell("MOVES"),
+        *([Cell("MOVES")] if moves else []),
         Cell("NOTES"),
     )
-    table(header, [_vm_row(vm, assessment.mobility_of(vm)) for vm in cluster.vms])
+    table(header, [_vm_row(vm, assessment.mobility_of(vm), moves=moves) for vm in cluster.vms])
 
 
-def _vm_row(vm: VM, mobility: Mobility) -> tuple[Cell, ...]:
+def _vm_row(vm: VM, mobility: Mobility, *, moves: bool) -> tuple[Cell, ...]:
+    notes = list(_notes(vm))
+    if not moves and mobility.kind is MobilityKind.REBOOT:
+        notes.append("a move reboots it")
     return (
         Cell(vm.id),
         Cell(vm.node or "–"),
@@ -204,8 +220,8 @@ def _vm_row(vm: VM, mobility: Mobility) -> tuple[Cell, ...]:
         Cell(str(vm.vcpus or UNKNOWN), right=True),
         Cell(bytes_text(vm.memory_bytes), right=True),
         Cell(percent_text(vm.cpu_percent), right=True),
-        Cell(_MOVES.get(mobility.kind, mobility.kind.value)),
-        Cell(", ".join(_notes(vm))),
+        *([Cell(_MOVES.get(mobility.kind, mobility.kind.value))] if moves else []),
+        Cell(", ".join(notes)),
     )
 
 
@@ -256,8 +272,6 @@ def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:
         reason = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
         text = f"{failure.task} of {failure.resource} on {failure.node} (rc {failure.rc}){reason}"
         yield error.added_to(text) if (error := errors.get(failure)) else text
-        if cluster.vm(failure.resource) is None:
-            yield from (f"  → {step_text(step)}" for step in steps_for_failure(failure, errors))
 
 
 def _fencing(cluster: Cluster) -> Iterator[str]:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 
 import click
 
 from backends.analysis import placement
+from backends.analysis.health.advice import list_causes, omit_told_reasons, omit_told_remainders
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.problems import Grade
+from backends.analysis.health.problems import HealthInputs, Problem
 from backends.analysis.placement import in_words
 from backends.analysis.power.state import is_pacemaker_silent, observe_power
 from backends.analysis.remedies import findings_for
@@ -34,6 +37,7 @@ from backends.history.why.text import (
 from backends.journal.store import Journal
 from backends.model.errors import VmferryError
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
+from backends.model.findings import Report
 from backends.model.names import resolve, vm_names
 from backends.model.text import moment_text, with_reason
 from backends.model.timeline import Entry
@@ -46,9 +50,12 @@ from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.present import LOOKS_BACK_S, look_up, require_pacemaker, tell, watch_migrations
+from tui.cli.present import require_pacemaker, tell
 from tui.cli.session import Session
 from tui.cli.times import parse_time
+from tui.session.facts import LOOKS_BACK_S, collect_facts, with_moves
+
+_DOCTOR_WITHIN_S = 10.0
 
 
 @click.command(
@@ -102,14 +109,18 @@ async def _of_now(
     async with backend:
         record = backend.record if isinstance(backend, HasHistory) else None
         reasons = await _placement(backend, subject)
-        cluster = await watch_migrations(backend, backend.cluster)
+        cluster, known = await collect_facts(backend, backend.cluster)
         if cluster.shutdown and is_pacemaker_silent(cluster):
             record = None  # Its nodes are found through Pacemaker.
-        health = judge_health(cluster, await look_up(backend, cluster))
-        causes = health.causes(reasons.subject)
-        errors = [cause for cause in causes if cause.grade is Grade.ERROR]
-        if errors and not as_json:  # at once: the history may take a while
-            tell(health, errors, cluster.taken_at)
+        health = judge_health(cluster, known)
+        # The news of an error does not wait for the doctor, nor does a script.
+        asks_doctor = not (as_json or health.errors or cluster.stale)
+        if asks_doctor:
+            known = await _ask_doctor(backend, known)
+            health = judge_health(cluster, known)
+        causes = list_causes(health, reasons.subject)
+        if causes and not as_json:  # at once: the history may take a while
+            tell(health, causes, cluster.taken_at)
             say("")
         explanation = Explanation(reasons.subject)
         if record is not None:
@@ -119,16 +130,11 @@ async def _of_now(
             explanation = with_own_abort(explanation, journal, backend.cluster)
             explanation = advisable(explanation, backend.cluster)
         if as_json:
-            problems = [problem_document(health, cause) for cause in causes]
+            problems = [problem_document(health, cause) for cause in health.causes(reasons.subject)]
             emit(why_document(explanation, record, began, reasons, problems))
             return
-        outage = explanation.outage
-        if explanation.failures or (outage is not None and outage.vm == reasons.subject):
-            _tell_summary(explanation)
-            _tell_now(reasons, verbose=verbose)
-        else:
-            _tell_now(reasons, verbose=verbose)
-            _tell_summary(explanation)
+        explanation = omit_told_remainders(explanation, causes)
+        _tell_state(omit_told_reasons(reasons, causes), explanation, verbose=verbose)
         if record is not None:
             began = min(began, explanation.since or began)
             oldest = record.files[0].at if record.files and not verbose else began
@@ -136,7 +142,26 @@ async def _of_now(
             _tell_causes(explanation)
             _tell_if_uneventful(record, explanation)
         if fixes(explanation):
-            await _tell_findings(backend, explanation)
+            await _tell_findings(backend, explanation, known.report, causes)
+        elif asks_doctor and known.report is None:
+            say("! not known what the doctor finds; run `vmferry doctor`", Tone.WARNING)
+
+
+async def _ask_doctor(backend: Backend, known: HealthInputs) -> HealthInputs:
+    with suppress(TimeoutError, VmferryError):
+        async with asyncio.timeout(backend.limit_s(_DOCTOR_WITHIN_S)):
+            return await with_moves(backend, known)
+    return known
+
+
+def _tell_state(now: PlacementReasons, explanation: Explanation, *, verbose: bool) -> None:
+    outage = explanation.outage
+    if explanation.failures or (outage is not None and outage.vm == now.subject):
+        _tell_summary(explanation)
+        _tell_now(now, verbose=verbose)
+    else:
+        _tell_now(now, verbose=verbose)
+        _tell_summary(explanation)
 
 
 def _tell_if_uneventful(record: ClusterHistory, explanation: Explanation) -> None:
@@ -163,17 +188,21 @@ async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     return placement.of_node(cluster, nodes[name], observe_power(cluster))
 
 
-async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
+async def _tell_findings(
+    backend: Backend, explanation: Explanation, report: Report | None, told: Sequence[Problem]
+) -> None:
     """What the doctor says about the errors. It takes a while, so it comes last."""
     from backends.doctor.examine import examine
     from backends.doctor.text import fix_lines
 
     with suppress(VmferryError):
-        report = await examine(backend)
+        report = report or await examine(backend)
         related = (
             each for error in explanation.errors for each in findings_for(error, report.findings)
         )
         for finding in dict.fromkeys(related):
+            if any(finding.seen in cause.text for cause in told):
+                continue
             where = f" on {finding.node}" if finding.node else ""
             say(with_reason(f"the doctor finds{where}", finding.seen), Tone.BAD)
             for line in fix_lines(report, [finding]):

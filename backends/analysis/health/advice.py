@@ -1,0 +1,74 @@
+"""The steps that Why offers for a VM or a node, each of them once. Pure."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+
+from backends.analysis.health.problems import Health, Problem, Step
+from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.findings import Family, Finding, Fix, Report
+from backends.model.replace import replace
+
+_MOST_FIXES = 2
+_FAILED = re.compile(r"its (?P<task>\w+) failed on (?P<node>[^:]+):")
+
+
+def list_causes(health: Health, subject: str) -> list[Problem]:
+    """Return what is wrong with a VM or a node, for an operator who has asked why."""
+    causes, offered = [], set()
+    for cause in health.causes(subject):
+        steps = []
+        for step in cause.steps:
+            if step in offered or step.command == f"vmferry why {subject}":
+                continue
+            offered.add(step)
+            # A key acts on the selection, so the step for another VM is given as its command.
+            steps.append(step if cause.vm in (None, subject) else replace(step, key=None))
+        causes.append(replace(cause, steps=tuple(steps)))
+    return causes
+
+
+def omit_told_reasons(now: PlacementReasons, causes: Sequence[Problem]) -> PlacementReasons:
+    """Remove the reasons that only repeat a cause or one of its steps."""
+    steps = [step for cause in causes for step in cause.steps]
+    texts = (*(step.text for step in steps), *(cause.meaning for cause in causes if cause.meaning))
+    commands = [f"`{step.command}`" for step in steps if step.command]
+
+    def is_told(reason: str) -> bool:
+        if failed := _FAILED.match(reason):
+            failure = f"{failed['task']} of {now.subject} failed on {failed['node']}:"
+            return any(failure in cause.text for cause in causes)
+        return reason.endswith(texts) or any(command in reason for command in commands)
+
+    return replace(now, reasons=tuple(each for each in now.reasons if not is_told(each)))
+
+
+def omit_told_remainders(past: Explanation, causes: Sequence[Problem]) -> Explanation:
+    """Remove the constraints that a step already offers to clear."""
+    cleared = {cause.vm for cause in causes if any(step.key == "c" for step in cause.steps)}
+    left = (each for each in past.remainders if each.constraints_of not in cleared - {None})
+    return replace(past, remainders=tuple(left))
+
+
+def advise_on_finding(report: Report, finding: Finding) -> Iterator[Step]:
+    """Yield the doctor's fixes if they are short, or else the way to them."""
+    fixes = report.fixes(finding)
+    if len(fixes) <= _MOST_FIXES and all(map(_is_one_line, fixes)):
+        yield from (Step(_describe_fix(fix, finding)) for fix in fixes)
+        return
+    only_vm = ("--vm", finding.vm) if finding.vm else ()
+    yield Step("apply the doctor's fix", shlex.join(("vmferry", "doctor", *only_vm)))
+
+
+def _is_one_line(fix: Fix) -> bool:
+    if fix.command or fix.restarts or fix.family is not Family.ANY:
+        return False  # The doctor adds what the operator has to know about these.
+    return len(fix.lines) == 1 and "|" not in fix.lines[0]  # `check` cannot print a pipe.
+
+
+def _describe_fix(fix: Fix, finding: Finding) -> str:
+    node = fix.node or finding.node
+    place = ", ".join(filter(None, (node and f"on {node}", fix.file and f"in {fix.file}")))
+    return f"{place}: {fix.lines[0]}" if place else fix.lines[0]
