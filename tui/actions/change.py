@@ -18,6 +18,7 @@ from backends.operations.change.batch import propose_changes
 from backends.operations.change.kinds import SPECS
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
+from backends.operations.core.series import name_or_count
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
 from tui.actions.plan_editor import PlanEditor
@@ -241,6 +242,6 @@ class ChangeAction:
             option = variants[(variant + 1) % len(variants)][1] if variants[1:] else None
             return replace(dialog, option=option, variants=len(variants))
 
-        subject = self._spec.subject(chosen) if names[1:] else planned.name
+        subject = name_or_count(names) if names[1:] else planned.name
         either = f"{' or '.join(SPECS[kind].label for kind in kinds).capitalize()}: {subject}"
         self._runner.propose(either if kinds[1:] else SPECS[kinds[0]].title.format(subject), make)

@@ -6,6 +6,7 @@ from functools import partial
 
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.operations.core.series import name_or_count
 from backends.operations.move.clear import (
     find_abandoned,
     propose_clear,
@@ -69,4 +70,4 @@ class ClearAction:
                 return editor.dialog(await propose_clears(editor.context, vms), start)
             return proposal_dialog(await propose_clear(self._runner.context, vms[0]), start)
 
-        self._runner.propose(f"Remove the leftover constraints of {CLEAR.subject(chosen)}", make)
+        self._runner.propose(f"Remove the leftover constraints of {name_or_count(vms)}", make)

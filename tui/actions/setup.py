@@ -11,6 +11,7 @@ from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.operations.adoption.release import propose_release
 from backends.operations.core.proposal import AnyProposal, Context
+from backends.operations.core.series import name_or_count
 from backends.operations.fixes.fit import propose_fit, propose_fits
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
@@ -62,10 +63,10 @@ class SetupAction:
         return None if self._spec.subject(chosen) else f"Select a {self._spec.about.value} first."
 
     def begin(self, chosen: Selection) -> None:
-        if name := self._spec.subject(chosen):
+        if names := self._spec.names(chosen):
             self._runner.propose(
-                f"{self._spec.label} {name}",
-                partial(self._make, self._spec.names(chosen), PlanEditor(self._runner)),
+                f"{self._spec.label} {name_or_count(names)}",
+                partial(self._make, names, PlanEditor(self._runner)),
             )
 
     async def _make(
