@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple, Protocol, runtime_checkable
 
@@ -206,8 +206,15 @@ def _of_typed_list(screen: MainScreen, typed: str, words: Sequence[str]) -> Iter
         warn = partial(screen.controller.runner.warn, str(error))
         yield _Command(escape_control(error.what), "", warn, other_words=words)
         return
+    label_for = cache(partial(_find_label, cluster))  # The completions share most of their VMs.
     for text, vms in lists.items():
-        yield from _of_list(screen, escape_control(text), vms, words)
+        yield from _of_list(screen, escape_control(text), vms, words, label_for)
+
+
+def _find_label(cluster: Cluster, action: str, vm: str) -> str | None:
+    """Return what the action would do to the VM; `None` if it does not suit it."""
+    spec = SPECS[action]
+    return spec.by_state(cluster, Selection(vm=vm)) if spec.by_state else spec.label
 
 
 def _find_vms(cluster: Cluster, typed: str) -> tuple[str, ...]:
@@ -216,7 +223,11 @@ def _find_vms(cluster: Cluster, typed: str) -> tuple[str, ...]:
 
 
 def _of_list(
-    screen: MainScreen, text: str, vms: tuple[str, ...], words: Sequence[str]
+    screen: MainScreen,
+    text: str,
+    vms: tuple[str, ...],
+    words: Sequence[str],
+    label_for: Callable[[str, str], str | None],
 ) -> Iterator[_Command]:
     mark = partial(screen.board.toggle, *({*vms} - screen.board.marked))
     yield _Command(f"Mark: {text}", "Marked VMs move or stop together", mark, _HERE)
@@ -230,21 +241,21 @@ def _of_list(
     for spec in SPECS.values():
         if not spec.takes_marks or spec is pick_up:
             continue
-        for label, names in _group_by_label(screen, spec, vms).items():
+        labels = {vm: label_for(spec.name, vm) for vm in vms}
+        for label, names in _group_by_label(spec, labels).items():
             run = partial(screen.controller.begin, spec.name, Selection(marked=names))
             others = (*spec.other_words, *words_for_label(label))
             yield _Command(f"{label}: {text}", about, run, _USUAL, others)
 
 
 def _group_by_label(
-    screen: MainScreen, spec: ActionSpec, vms: Sequence[str]
+    spec: ActionSpec, labels: Mapping[str, str | None]
 ) -> dict[str, frozenset[str]]:
     """Group the VMs by what the action does to them: the same one starts some, and stops others.
     A VM that it does not suit is in every group, so that the plan says why it is skipped."""
     groups: dict[str | None, set[str]] = {}
-    for vm in vms:
-        label = spec.by_state(screen.cluster, Selection(vm=vm)) if spec.by_state else spec.label
+    for vm, label in labels.items():
         groups.setdefault(label, set()).add(vm)
     skipped = groups.get(None, set())
     possible = {label: frozenset(names | skipped) for label, names in groups.items() if label}
-    return possible or {spec.label: frozenset(vms)}
+    return possible or {spec.label: frozenset(labels)}
