@@ -6,10 +6,11 @@ import json
 
 import pytest
 
+from support.app_operator import at_the_app
 from support.engine.acting import modify
 from support.engine.operator import DONE
 
-MARKUP = "[b]Shop[/b] &lt;a&gt; &amp; $(id)&#10;\x9b2J"
+MARKUP = "[b]Shop[/b] &lt;a&gt; &amp; $(id)  \x9b2J"
 """XML has no escape character, but it has the CSI of one byte."""
 TAGS = """<configuration><tags>
   <tag id="shop"><obj_ref id="web2"/><obj_ref id="app1"/></tag>
@@ -50,3 +51,10 @@ def test_descriptions_stay_text_and_a_tag_moves_its_vms_live(site, operator):
     for vm, boot_id in boot_ids.items():
         assert (site.where(vm), site.wait_guest(vm).boot_id) == ("bravo", boot_id)
     assert site.where("web1") == "alpha"
+
+
+async def test_the_list_shows_markup_and_control_characters_as_text(site, connect, journal):
+    async with at_the_app(connect(), journal, (200, 50)) as operator:
+        await operator.press("2")
+        await operator.until_sees("[b]Shop[/b] <a> & $(id) \N{REPLACEMENT CHARACTER}2J")
+        await operator.until_sees("[/x] Größe <hugepages \N{REPLACEMENT CHARACTER}2J")
