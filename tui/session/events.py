@@ -210,7 +210,8 @@ class SessionEvents:
         if report.stage is Stage.ABORTING:
             self._aborted.add(report.vm)
         is_for_node = report.is_command and report.stage is Stage.MOVING and not report.vm
-        if report.stage not in _VISIBLE_IN_STATE or is_for_node or report.is_note:
+        is_routine = report.stage in _VISIBLE_IN_STATE or report.is_routine_command
+        if not is_routine or is_for_node or report.is_note:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity

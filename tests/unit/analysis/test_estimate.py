@@ -126,7 +126,7 @@ RESTART = Operation("alpha", "start", 9, 0, 0, 2000.0)
 def test_what_does_not_show_the_speed_is_no_basis(other):
     estimate = forecast(large_vm(), IDLE, others=[other])
     assert (estimate.expected_s, estimate.pause_ms, estimate.finishes) == (None, None, None)
-    assert estimate_text(estimate).startswith("db has up to 256 GiB to copy; no earlier")
+    assert estimate_text(estimate) == "db has up to 256 GiB to copy"
 
 
 def test_a_migration_that_may_have_been_throttled_is_no_basis():

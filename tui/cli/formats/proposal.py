@@ -123,15 +123,15 @@ def _is_folded(group: Group) -> bool:
 
 def _list_commands(proposal: AnyProposal, *, details: bool) -> Iterator[str]:
     """Yield the commands without any XML."""
-    if proposal.overview is not None:
+    is_of_many = proposal.overview is not None
+    if is_of_many or not details:
         yield from (_format(each) for each in proposal.main_commands if not each.xml)
-        if proposal.commands:
+        if is_of_many and proposal.commands:
             yield "--verbose lists every VM, step and command"
         return
-    for command in proposal.commands if details else proposal.main_commands:
-        has_xml = command.xml or is_patch(command)
-        yield f"vmferry will {command.purpose}" if has_xml else _format(command)
-    if details and (proposal.steps or any(map(is_patch, proposal.commands))):
+    for command in proposal.commands:
+        yield f"vmferry will {command.purpose}" if command.xml else _format(command)
+    if proposal.steps or any(each.xml for each in proposal.commands):
         yield "--verbose lists every step and command"
 
 
