@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from xml.etree import ElementTree
@@ -11,10 +12,12 @@ from xml.etree import ElementTree
 import pytest
 
 from lab import Lab, LabError, virt_install
+from lab.program import ON_NODE, install_program
 from lab.virt_install import DATA, NETWORK, POOL, TEMPLATES
 from lab.witness import TPM, UEFI, Witness, find_hosts
 from support.engine.acting import modify
 from support.engine.operator import CRITICAL, DONE, FAILED, REFUSED, Operator
+from support.guides import list_blocks, read_guide
 from support.waiting import PATIENCE_S
 
 GUESTS = {
@@ -80,6 +83,27 @@ def test_a_tpm_that_is_shared_as_adopt_advises_is_never_lost(site: Lab, operator
     assert not move(operator, "uefi", "charlie", "--allow-reboot")
     assert not carry_out(operator, "restart", "uefi")
     assert not lose_node(operator, "charlie", ["uefi"])
+    release(operator, ["uefi"])
+
+
+@pytest.mark.guests
+@pytest.mark.parametrize("resource", ["uefi", ""], ids=["with a resource", "without"])
+def test_the_guide_keeps_tpm_and_uefi(site: Lab, operator: Operator, resource: str) -> None:
+    virt_install.with_uefi_and_tpm(site, "alpha", "uefi")
+    witness = Witness.begin(site, "uefi")
+    if resource:
+        # The worst case: the domain is transient, and alpha has an old definition.
+        create_resource_by_hand(site, "uefi")
+        assert not move(operator, "uefi", "charlie", CONSENT)
+        assert CONSENT in operator.run("stop", "uefi", "--yes").expect(REFUSED).said
+
+    paste_guide(site, "uefi", resource)
+    assert witness.has_rebooted()
+    assert not witness.find_losses()
+
+    assert "swtpm" in operator.run("fix", "uefi", "--yes").expect(FAILED, REFUSED).said
+    assert not move(operator, "uefi", "bravo", "--allow-reboot")
+    assert not lose_node(operator, "bravo", ["uefi"])
     release(operator, ["uefi"])
 
 
@@ -214,6 +238,39 @@ def share_state(lab: Lab, name: str, advice: str) -> None:
     domain.find("devices/tpm/backend").attrib.update(find(r"(persistent_state)='(\w+)'"))
     lab.run(node, "virsh", "define", "/dev/stdin", stdin=ElementTree.tostring(domain, "unicode"))
     lab.run(node, "sh", "-c", *find(r"virsh start \w+"))
+
+
+def create_resource_by_hand(lab: Lab, name: str) -> None:
+    """Give a guest on alpha a resource like that of web1, and each node its unchanged XML."""
+    config = f"/etc/libvirt/{name}.xml"
+    xml = lab.run("alpha", "virsh", "dumpxml", "--inactive", name)
+    for node in lab.nodes:
+        lab.run(node, "tee", config, stdin=xml)
+    model = lab.cib().find(".//primitive[@id='web1']")
+    model.find(".//nvpair[@name='config']").set("value", config)
+    primitive = ElementTree.tostring(model, "unicode").replace("web1", name)
+    modify(lab, f"<resources>{primitive}</resources>")
+
+
+def paste_guide(lab: Lab, name: str, resource: str) -> None:
+    """Run the guide's blocks in one shell on the guest's node. Each has to succeed."""
+    [node] = find_hosts(lab, name)
+    install_program(lab.members[node].root)
+    other_case = "Without a resource" if resource else "With a resource"
+    blocks = list_blocks(read_guide("tpm-and-uefi"))
+    variables, *steps = (code for text, code in blocks if not text.startswith(other_case))
+    script = [
+        "exec 2>&1",
+        f'vmferry() {{ {ON_NODE} "$@" --yes; }}',
+        variables,
+        f"VM={name} RESOURCE={resource} SHARED=/srv/lab/vm",
+        *(f"{{ {step} }} || exit" for step in steps),
+        "echo all pasted",
+    ]
+    shell = shlex.join(("timeout", str(2 * PATIENCE_S), "bash", "-c", "\n".join(script)))
+    said = lab.run(node, "ssh", node, shell, check=False)
+    print(said)  # noqa: T201
+    assert said.endswith("all pasted\n")
 
 
 def take_snapshot(lab: Lab, name: str) -> None:

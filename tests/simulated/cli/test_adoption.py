@@ -18,7 +18,6 @@ from backends.model import commands
 from backends.model.findings import ProbeResult
 from backends.model.replace import replace
 from backends.operations.core.run import Run
-from support.paths import ROOT
 from support.storage.cases import place, places
 
 DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4
@@ -181,19 +180,6 @@ def test_a_guest_that_would_lose_state_is_refused_with_the_steps(run, world, equ
     printed = re.findall(r"(?m)^ +\d\. .*?(virsh \w+|cp -aT|mount --bind)", said)
     assert printed == ["virsh shutdown", *steps, "virsh start"]
     assert everything(world) == before
-
-
-def test_the_guide_for_tpm_and_uefi_has_the_steps_that_adopt_prints(run, equip):
-    equip(TPM, TPM, mount=LOCAL, uefi=True)
-    said = run("adopt wiki --dry-run")
-    said = said.replace(str(uuid.uuid5(uuid.NAMESPACE_DNS, "wiki")), "UUID")
-    steps = "\n".join(re.findall(r"(?m)^ +\d\. (.*)", said))
-    guide = (ROOT / "docs/guides/tpm-and-uefi.md").read_text()
-
-    pasted = "".join(re.findall(r"(?s)```sh\n(.*?)```", guide)).splitlines()
-    assert pasted == re.findall(r"virsh (?:shutdown|start) \w+|cp .*|mkdir .*", steps)
-    nvram, attribute = re.findall(r"<nvram>.*</nvram>|persistent_state=\S+", steps)
-    assert nvram in guide and attribute in guide
 
 
 @pytest.mark.parametrize(
