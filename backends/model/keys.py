@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from difflib import get_close_matches
 
 from backends.model.errors import BadConfiguration
 
@@ -113,6 +112,8 @@ def use_keys(keys: Mapping[str, object]) -> None:
 
 def _parse_key(name: str, written: object) -> str:
     if name not in DEFAULT_KEYS:
+        from difflib import get_close_matches  # late: every command loads this module
+
         near = get_close_matches(name, DEFAULT_KEYS, n=1)
         fix = f"did you mean {near[0]}?" if near else f"the names are: {', '.join(DEFAULT_KEYS)}"
         raise BadConfiguration(

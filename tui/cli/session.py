@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import click
 from msgspec import Struct, field
 
 from backends.aio.limits import Pace
+from backends.model.errors import BadConfiguration
+from backends.model.keys import use_keys
 from backends.model.replace import replace
 from tui.cli.config import Options, Target, resolve
 from tui.cli.logfile import log_to
@@ -41,6 +44,8 @@ class Session(Struct, frozen=True):
         target = resolve(self.options)
         log_to(target.log)
         Pace.setting = target.timeout_factor
+        with suppress(BadConfiguration):  # the board reports it; a command only mentions keys
+            use_keys(target.keys)
         # Nobody is paged for a simulated cluster.
         return replace(target, name="demo", hooks=()) if self.is_demo else target
 

@@ -8,6 +8,7 @@ from functools import partial
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
+from backends.model.keys import own_key
 from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from tui.action import resolve_target
@@ -158,7 +159,8 @@ class Controller:
             when = moment_text(
                 began if since is None else since, self.runner.backend.cluster.taken_at
             )
-            text = f"{things} since {when}. Press n to step through problems and incidents."
+            key = own_key("n")
+            text = f"{things} since {when}. Press {key} to step through problems and incidents."
             self.runner.ui.notify(text, severity="warning", timeout_s=15)
 
     def _action_ended(self) -> None:

@@ -11,6 +11,7 @@ from backends.analysis.health.problems import Grade, Health, Problem, ProblemKin
 from backends.analysis.health.text import casualty_text, headline, moment_of, step_text, unnamed
 from backends.model.cluster import Cluster
 from backends.model.failures import cite
+from backends.model.keys import own_key
 from backends.model.text import moment_text
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
@@ -106,7 +107,7 @@ def _with_effects(health: Health, cause: Problem, now: float) -> Iterator[tuple[
     key, chosen = cause.fault or cause.text, Selection(cause.node, cause.vm)
     yield key, (problem_mark(health, cause), headline(health, cause, now), chosen)
     for step in cause.steps:
-        text = f"{step.text} (press {step.key})" if step.key else step_text(step)
+        text = f"{step.text} (press {own_key(step.key)})" if step.key else step_text(step)
         yield f"{key}: {step.text}", (_STEP, text, chosen)
     for down in unnamed(health, cause):
         yield f"{key}: VM {down.vm}", (_DOWN, casualty_text(down, now), Selection(vm=down.vm))

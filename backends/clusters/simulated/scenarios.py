@@ -410,7 +410,7 @@ _SCENARIOS: Mapping[str, _Scenario] = {
     "unfit": _Scenario("migration problems for the doctor to find", _unfit),
     "night": _Scenario(
         "a night with a standby, a copy that timed out, a forgotten ban and a lost node: "
-        "press [ to look at it",
+        "History shows it",
         _calm,
         before=night,
         began_s=LASTS_S,

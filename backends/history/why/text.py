@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from backends.analysis.remedies import fix_for
 from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
 from backends.model.explanation import Explanation, Remainder
+from backends.model.keys import own_key
 from backends.model.plan import Action
 from backends.model.text import moment_text, span_text, with_reason
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
@@ -195,5 +196,6 @@ def _first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
 
 def remainder_text(each: Remainder) -> str:
     """Such as `cli-ban-web1-on-alpha is still set (vmferry clear web1, or c on the board)`."""
-    ways = [way for way in (each.command, f"{each.key} on the board" if each.key else None) if way]
+    key = f"{own_key(each.key)} on the board" if each.key else None
+    ways = [way for way in (each.command, key) if way]
     return f"{each.text} ({', or '.join(ways)})" if ways else each.text
