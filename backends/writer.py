@@ -1,4 +1,4 @@
-"""The only way to change a cluster. Of all operations, only `core/run.py` may import it."""
+"""The only way to change a cluster. Of all operations, only `sending/run.py` may import it."""
 
 from __future__ import annotations
 

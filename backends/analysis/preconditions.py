@@ -42,7 +42,7 @@ class Need(StrEnum):
     MAINTENANCE = "the VM can be put into maintenance mode"
     PROBES = "Pacemaker looks where the VM runs"
     JOB = "libvirt on the source can be told to end the copy"
-    """Only the node itself can tell: `backends.operations.rescue.jobs` asks it."""
+    """Only the node itself can tell: `backends.operations.supervising.rescue.jobs` asks it."""
 
 
 _SAVES_GUEST = (Need.MAINTENANCE, Need.PROBES)

@@ -20,27 +20,27 @@ from backends.journal.store import Intent, Journal, JournalEntry, NotResumable, 
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.replace import replace
-from backends.operations.adoption.release import RELEASE
-from backends.operations.adoption.run import ADOPTION
-from backends.operations.change.batch import BATCH
-from backends.operations.change.proposal import CHANGE
-from backends.operations.core.closing import ClosingCheck
-from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Progress, ProgressCallback, Stage
-from backends.operations.evacuation.proposal import EVACUATION
-from backends.operations.fence_test import FENCE_TEST
-from backends.operations.fixes.deferred import is_due, waits
-from backends.operations.fixes.fit import FIT
-from backends.operations.fixes.proposal import FIX
-from backends.operations.move.clear import CLEAR
-from backends.operations.move.proposal import MOVE
-from backends.operations.power.journal import POWER
-from backends.operations.reboot.progress import is_marked
-from backends.operations.reboot.proposal import ROLLING_REBOOT
-from backends.operations.rescue.proposal import RESCUE
-from backends.operations.rescue.supervision import SUPERVISE, supervise_again
-from backends.operations.rescue.supervisor import start_operation
-from backends.operations.unstandby import UNSTANDBY
+from backends.operations.planning.spec import OperationSpec
+from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.supervising.closing import ClosingCheck
+from backends.operations.supervising.journal import SUPERVISE, supervise_again
+from backends.operations.supervising.supervisor import start_operation
+from backends.operations.workflows.adoption.release import RELEASE
+from backends.operations.workflows.adoption.run import ADOPTION
+from backends.operations.workflows.change.batch import BATCH
+from backends.operations.workflows.change.proposal import CHANGE
+from backends.operations.workflows.evacuation.proposal import EVACUATION
+from backends.operations.workflows.fence_test import FENCE_TEST
+from backends.operations.workflows.fixes.deferred import is_due, waits
+from backends.operations.workflows.fixes.live_migration import FIT
+from backends.operations.workflows.fixes.proposal import FIX
+from backends.operations.workflows.move.clear import CLEAR
+from backends.operations.workflows.move.proposal import MOVE
+from backends.operations.workflows.power.journal import POWER
+from backends.operations.workflows.reboot.journal import is_marked
+from backends.operations.workflows.reboot.proposal import ROLLING_REBOOT
+from backends.operations.workflows.rescue import RESCUE
+from backends.operations.workflows.unstandby import UNSTANDBY
 
 OPERATIONS: tuple[OperationSpec[Any], ...] = (
     CHANGE,

@@ -17,14 +17,14 @@ from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.change.bans import plan_again
-from backends.operations.change.proposal import propose_change
-from backends.operations.core.completion import advise, with_report
-from backends.operations.core.proposal import AnyProposal, Context, Level, Remark
-from backends.operations.core.spec import PastAction
-from backends.operations.core.steps import Stage
-from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
+from backends.operations.planning.completion import advise, with_report
+from backends.operations.planning.proposal import AnyProposal, Context, Level, Remark
+from backends.operations.planning.spec import PastAction
+from backends.operations.progress import Stage
 from backends.operations.resume import describe, spec_of
+from backends.operations.workflows.change.bans import plan_again
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_moves
 
 MOST = 10
 

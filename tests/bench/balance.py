@@ -19,8 +19,8 @@ from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.findings import Facts, Probe, Report
 from backends.model.replace import replace
-from backends.operations.core.proposal import Context
-from backends.operations.move.balance import plan_balance
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.move.balance import plan_balance
 from bench.result_row import Row
 from bench.scheduler import SINGLE, PaperBackend
 from support.pacemaker.large_clusters import at_rest

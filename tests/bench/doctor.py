@@ -17,7 +17,7 @@ from backends.doctor.advice import adjust_verdict
 from backends.doctor.examine import examine
 from backends.model.findings import Report
 from backends.model.plan import Verdict
-from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from bench.result_row import Row
 
 SIZES = ((8, 100), (16, 300), (32, 1000), (32, 2000))

@@ -23,7 +23,7 @@ from backends.clusters.live.state import parse_state
 from backends.clusters.ssh import Login
 from backends.clusters.ssh.local import LocalHost
 from backends.history.why.placement import explain_placement
-from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from bench.result_row import Row, timed_s
 from support.pacemaker.large_clusters import at_rest, balanced, nodes, vms, with_failed_start
 

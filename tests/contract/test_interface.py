@@ -19,9 +19,9 @@ from backends.model.cluster import NodeState, Phase, VMState
 from backends.model.findings import Family, State, Topic
 from backends.model.impact import Effect
 from backends.model.plan import ActionKind, VerdictKind
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.progress import Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome
 from support.cli.fixtures import Vmferry
 from support.cli.still_backend import StillBackend
 from tui.cli.config import AgentEntry, ClusterEntry, Configuration

@@ -18,12 +18,12 @@ from backends.journal.store import Journal, Note
 from backends.model import commands
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.replace import replace
-from backends.operations.core.marks import new_owner
-from backends.operations.core.proposal import Context
-from backends.operations.power.start import propose_start
-from backends.operations.power.start_plan import StartOptions
-from backends.operations.reboot.proposal import propose_rest
+from backends.operations.planning.proposal import Context
 from backends.operations.resume import describe, find_interrupted, resume
+from backends.operations.sending.marks import new_owner
+from backends.operations.workflows.power.start import propose_start
+from backends.operations.workflows.power.start_plan import StartOptions
+from backends.operations.workflows.reboot.proposal import propose_rest
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib

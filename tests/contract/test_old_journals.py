@@ -22,8 +22,8 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.operations.fixes.deferred import waiting
 from backends.operations.resume import find_interrupted, resume
+from backends.operations.workflows.fixes.deferred import waiting
 from support.operations.scene import boots, left_behind, living, rebooted
 from support.paths import TESTS
 from support.virtual_clock import virtually

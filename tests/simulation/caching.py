@@ -34,7 +34,7 @@ _PURE = (
     "doctor.resources:parse_vms",
     "doctor.script:script",
     "domain.parser:parse_domain",
-    "operations.core.writes:list_writes",
+    "operations.planning.commands:list_writes",
 )
 """Functions in `backends`. Each result depends only on the arguments and on the user's name, and no
 caller changes it."""

@@ -12,7 +12,7 @@ from backends.clusters.simulated import probes as answers
 from backends.model.errors import CommandFailed
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Action, Command, Transition
-from backends.operations.reboot.boot_id import BOOT_ID
+from backends.operations.workflows.reboot.boot_id import BOOT_ID
 from simulation import clusters
 from simulation.disturbances import Query
 

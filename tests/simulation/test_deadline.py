@@ -12,7 +12,7 @@ from backends.clusters.simulated import commands
 from backends.clusters.simulated.domains import start_by_hand
 from backends.doctor.checks.storage.sanlock import STATUS
 from backends.model.errors import CommandFailed
-from backends.operations.power.deadline import leases
+from backends.operations.workflows.power.deadline import leases
 from simulation.clusters import by_hand
 from simulation.test_power import Connection, on_site
 from simulation.witness import list_settings

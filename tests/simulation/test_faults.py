@@ -12,13 +12,13 @@ from backends.clusters.simulated import node_faults
 from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.replace import replace
-from backends.operations.change.run import _prove
-from backends.operations.core.safeguards import forecast_migrations
-from backends.operations.core.steps import Stage
-from backends.operations.power.obstacles import survey_nodes
-from backends.operations.power.timetable import make_timetable
-from backends.operations.rescue.jobs import abort_job
-from backends.operations.rescue.run import make_intent
+from backends.operations.checks.safeguards import forecast_migrations
+from backends.operations.progress import Stage
+from backends.operations.supervising.rescue.jobs import abort_job
+from backends.operations.supervising.rescue.run import make_intent
+from backends.operations.workflows.change.run import _prove
+from backends.operations.workflows.power.obstacles import survey_nodes
+from backends.operations.workflows.power.timetable import make_timetable
 from simulation.search import run
 from simulation.trial import Case
 from simulation.witness import BLIND_S
@@ -43,33 +43,33 @@ async def _find_none(*_) -> frozenset[str]:
 
 FAULTS = {
     "no migration counts as endangered": (
-        {"operations.rescue.hazards.EndangeredCopies.find": _find_none},
+        {"operations.supervising.hazards.EndangeredCopies.find": _find_none},
         "migrate hand-standby",
         "web1 was stopped",
     ),
     "no node is in doubt": (
-        {"operations.rescue.location.nodes_in_doubt": _find_none},
+        {"operations.supervising.rescue.location.nodes_in_doubt": _find_none},
         "abort source-stops-services",
         "web1 ran twice",
     ),
     "the hold of a VM on a lost node stays": (
-        {"operations.rescue.pilot.Pilot._list_futile_holds": lambda *_: []},
+        {"operations.supervising.vm.Pilot._list_futile_holds": lambda *_: []},
         "migrate-long third-dies",
         "a hold kept app1 down",
     ),
     "a migration is not protected": (
-        {"operations.core.safeguards.list_overrides": lambda *_: ()},
+        {"operations.checks.safeguards.list_overrides": lambda *_: ()},
         "migrate copy-fails",
         "web1 was stopped",
     ),
     "dependents are not held": (
-        {"operations.core.safeguards.list_holds": lambda *_: ()},
+        {"operations.checks.safeguards.list_holds": lambda *_: ()},
         "migrate copy-fails",
         "app1 was to be stopped",
     ),
     "a recovery keeps an abandoned maintenance": (
         {
-            "operations.rescue.run.make_intent": _keep_maintenance,
+            "operations.supervising.rescue.run.make_intent": _keep_maintenance,
             "pacemaker.cib.editor._find_recorded": lambda *_: None,
         },
         "recover killed-for-good",
@@ -82,24 +82,26 @@ FAULTS = {
     ),
     "an evacuation clears all constraints": (
         {
-            "operations.evacuation.steps.has_move_constraint": lambda vm, _: bool(vm.constraints),
-            "operations.evacuation.steps.clearing_own": lambda vm, *_: clearing_all(vm),
+            "operations.workflows.evacuation.standby.has_move_constraint": lambda vm, _: bool(
+                vm.constraints
+            ),
+            "operations.workflows.evacuation.standby.clearing_own": lambda vm, *_: clearing_all(vm),
         },
         "evacuate hand-bans-it",
         "removed a colleague's",
     ),
     "an evacuation does not ask the replicas": (
         {
-            "operations.core.run.Run.require_live": _nothing,
-            "operations.rescue.replicas.ReplicaWatch.find_stale": _nothing,
+            "operations.sending.run.Run.require_live": _nothing,
+            "operations.supervising.replicas.ReplicaWatch.find_stale": _nothing,
         },
         "evacuate replica-lures",
         "web1 ran on stale data",
     ),
     "the supervision does not wait to take its settings back": (
         {
-            "operations.rescue.supervision._wait_for_migrations": _nothing,
-            "operations.rescue.supervision._take_back": _take_back_at_once,
+            "operations.supervising.journal._wait_for_migrations": _nothing,
+            "operations.supervising.journal._take_back": _take_back_at_once,
         },
         "migrate-keep hand-overtakes",
         "changed the configuration during the copy",
@@ -158,14 +160,16 @@ OPEN_PLAN = "operator-hesitates@1"
 NOT_DONE = "exited with 0, but has not done it"
 FAULTS_WITH_A_CASE = {
     "a confirmed shutdown cuts the power": (
-        {"operations.change.run._prove": _destroy_and_prove},
+        {"operations.workflows.change.run._prove": _destroy_and_prove},
         "1 stop",
         "web1 was ended without a shutdown",
     ),
     "a shutdown does not wait for the guests": (
         {
-            "operations.power.careful._stop": _stop_without_waiting,
-            "operations.power.careful._require_no_guests": lambda run: survey_nodes(run.backend),
+            "operations.workflows.power.careful._stop": _stop_without_waiting,
+            "operations.workflows.power.careful._require_no_guests": lambda run: survey_nodes(
+                run.backend
+            ),
         },
         "0 shutdown-cluster",
         "ran without its storage",
@@ -176,22 +180,22 @@ FAULTS_WITH_A_CASE = {
         "alpha was fenced",
     ),
     "a shutdown never stops Pacemaker": (
-        {"operations.power.nodes.send_rounds": _nothing},
+        {"operations.workflows.power.nodes.send_rounds": _nothing},
         "0 shutdown-nodes",
         NOT_DONE,
     ),
     "a balance moves nothing": (
-        {"operations.move.balance.is_even": lambda _: True},
+        {"operations.workflows.move.balance.is_even": lambda _: True},
         "0 balance",
         NOT_DONE,
     ),
     "a failback moves nothing": (
-        {"operations.move.queue.why_obsolete": lambda *_: "it need not move"},
+        {"operations.workflows.move.queue.why_obsolete": lambda *_: "it need not move"},
         "0 failback",
         "failback alpha",
     ),
     "a refresh probes nothing": (
-        {"operations.change.proposal.make_change": _nothing},
+        {"operations.workflows.change.proposal.make_change": _nothing},
         "0 refresh",
         NOT_DONE,
     ),
@@ -206,65 +210,65 @@ FAULTS_WITH_A_CASE = {
         "failed needlessly",
     ),
     "a backup ends an evacuation": (
-        {"operations.move.queue.MoveQueue._set_aside": _give_up},
+        {"operations.workflows.move.queue.MoveQueue._set_aside": _give_up},
         f"1 evacuate {OPEN_PLAN} backup-begins@1",
         "has needlessly left web2",
     ),
     "a latecomer is not protected": (
-        {"operations.core.run.forecast_migrations": _forecast_only_planned},
+        {"operations.sending.run.forecast_migrations": _forecast_only_planned},
         f"1 evacuate {OPEN_PLAN} hand-brings-other@1 other-copy-fails@1",
         "db was stopped",
     ),
     "a move does not hold a new dependent": (
-        {"operations.core.safeguards.find_dependents": _find_planned_dependents},
+        {"operations.checks.safeguards.find_dependents": _find_planned_dependents},
         f"1 migrate {OPEN_PLAN} hand-adds-order@1 copy-fails@1",
         "db was to be stopped",
     ),
     "a new order endangers a companion without a new plan": (
-        {"operations.core.run.require_known_risks": lambda *_: None},
+        {"operations.sending.run.require_known_risks": lambda *_: None},
         f"1 migrate-tied {OPEN_PLAN} hand-adds-order@1 copy-fails@10",
         "web2 was to be stopped",
     ),
     "a refresh does not hold a new dependent": (
-        {"operations.change.proposal.hold_new_bystanders": _keep_plan},
+        {"operations.workflows.change.proposal.hold_new_bystanders": _keep_plan},
         f"1 refresh {OPEN_PLAN} hand-adds-order@1",
         "failed needlessly",
     ),
     "a restart trusts the losses of its plan": (
-        {"operations.core.run.Run._require_accepted_losses": _nothing},
+        {"operations.sending.run.Run._require_accepted_losses": _nothing},
         f"1 restart {OPEN_PLAN} snapshot-taken@1",
         "web1 lost the writes since its snapshot",
     ),
     "a start does not ask the replicas": (
-        {"operations.core.run.Run.require_live": _nothing},
+        {"operations.sending.run.Run.require_live": _nothing},
         f"1 start-replicated {OPEN_PLAN} replica-lures@1",
         "web1 ran on stale data",
     ),
     "a restart goes on with older data if the node with the newest is lost": (
-        {"operations.core.run.Run.require_live": lambda *_: asyncio.sleep(2 * BLIND_S)},
+        {"operations.sending.run.Run.require_live": lambda *_: asyncio.sleep(2 * BLIND_S)},
         "1 restart replica-stale@4 source-dies@5",
         "web1 ran on stale data",
     ),
     "a warning in the plan replaces the turns and guards of companions": (
         {
-            "operations.core.safeguards.choose_turns": _find_none,
-            "operations.core.run.Run.during_copy": lambda *_, **__: asyncio.sleep(10),
+            "operations.checks.safeguards.choose_turns": _find_none,
+            "operations.sending.run.Run.during_copy": lambda *_, **__: asyncio.sleep(10),
         },
         "1 migrate-tied arrival-fails@1",
         "web2 was stopped",
     ),
     "a lost abort is not repeated": (
-        {"operations.rescue.pilot.end_copy": _abort_once},
+        {"operations.supervising.vm.end_copy": _abort_once},
         "1 migrate-long replica-stale@4 command-lost@4",
         "web1 ran on stale data",
     ),
     "a guard is not repeated after an error": (
-        {"operations.core.run._RETRIES": 0},
+        {"operations.sending.run._RETRIES": 0},
         "1 migrate hand-bans-it@4 command-fails@4",
         "web1 was stopped",
     ),
     "an error of the scheduler leaves the constraint of a move": (
-        {"operations.core.run._RETRIES": 0},
+        {"operations.sending.run._RETRIES": 0},
         "1 migrate scheduler-fails@5",
         "`check` does not tell of what is left",
     ),
@@ -292,7 +296,7 @@ def _force_early(within_s):
     return replace(times, force_s=times.force_s - 5)
 
 
-_DEADLINE = "operations.power.deadline"
+_DEADLINE = "operations.workflows.power.deadline"
 FAULTS_IN_A_POWER_CUT = {
     "the shutdown refuses": (
         {f"{_DEADLINE}.run.TimedShutdown.carry_out": _refuse},
@@ -333,24 +337,24 @@ FAULTS_IN_A_POWER_CUT = {
         ["alpha was fenced"],
     ),
     "Pacemaker starts at boot": (
-        {"operations.power.nodes.plan_disabling": lambda *_: []},
+        {"operations.workflows.power.nodes.plan_disabling": lambda *_: []},
         "0 at-boot",
         ["bravo was fenced"],
     ),
     "the start does not wait for the last node": (
-        {"operations.power.at_boot.is_past_waiting": lambda _: True},
+        {"operations.workflows.power.at_boot.is_past_waiting": lambda _: True},
         "0 at-boot",
         ["bravo was fenced"],
     ),
     "the VMs start before their storage": (
         {
-            "operations.power.start_run._Start._start_services": _nothing,
+            "operations.workflows.power.start_run._Start._start_services": _nothing,
         },
         "0 at-boot",
         ["web1 ran without its storage"],
     ),
     "the start leaves the VMs to an operator": (
-        {"operations.power.at_boot.has_automatic_resources": lambda _: False},
+        {"operations.workflows.power.at_boot.has_automatic_resources": lambda _: False},
         "0 at-boot",
         ["web1 does not run after the power has returned"],
     ),

@@ -12,8 +12,8 @@ from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.doctor.text import verdict
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
-from backends.operations.evacuation.plan import objection, plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay, Outcome, on_node
+from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome, on_node
+from backends.operations.workflows.evacuation.prediction import objection, plan_evacuation
 from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, badges, state_mark
 from widgets.details.pane import vm_lines
 from widgets.listing.columns import VM_COLUMNS, Entry

@@ -18,11 +18,11 @@ from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import Plan
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.proposal import plan_of, propose_move
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Progress, Stage
 from backends.operations.resume import find_interrupted
-from backends.operations.runner import run_proposal
+from backends.operations.workflows.move.proposal import plan_of, propose_move
 
 Workflow = Callable[..., Awaitable[None]]
 

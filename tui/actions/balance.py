@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backends.analysis.moves.imbalance import NoBalance
 from backends.model.cluster import Cluster
-from backends.operations.move.balance import propose_balance
+from backends.operations.workflows.move.balance import propose_balance
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (

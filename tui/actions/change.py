@@ -14,11 +14,11 @@ from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, Unknown
 from backends.model.replace import replace
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.kinds import SPECS
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.series import name_or_count
+from backends.operations.planning.series import name_or_count
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.kinds import SPECS
+from backends.operations.workflows.change.proposal import propose_change
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
 from tui.actions.plan_editor import PlanEditor

@@ -6,8 +6,8 @@ from functools import partial
 
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
-from backends.operations.core.series import name_or_count
-from backends.operations.move.clear import (
+from backends.operations.planning.series import name_or_count
+from backends.operations.workflows.move.clear import (
     find_abandoned,
     propose_clear,
     propose_clears,

@@ -9,17 +9,17 @@ from functools import partial
 
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from backends.operations.core.proposal import Proposal
-from backends.operations.evacuation.plan import (
+from backends.operations.planning.proposal import Proposal
+from backends.operations.workflows.evacuation.fates import (
+    EvacuationPlan,
+    on_node,
+)
+from backends.operations.workflows.evacuation.prediction import (
     lasting_objection,
     list_migrating,
     wait_until_plannable,
 )
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import (
-    EvacuationPlan,
-    on_node,
-)
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from tui.action import ActionSpec, Scope
 from tui.actions.move import protection_switch
 from tui.actions.plan_editor import PlanEditor

@@ -10,11 +10,11 @@ from functools import partial
 from backends.journal.store import JournalEntry
 from backends.model.findings import Report as DoctorsReport
 from backends.model.replace import replace
-from backends.operations.core.proposal import Proposal
-from backends.operations.fixes.deferred import cancel, due_fixes, waiting
-from backends.operations.fixes.proposal import Fixes, propose_fixes
-from backends.operations.fixes.rules import When, in_short, vm_fixes
+from backends.operations.planning.proposal import Proposal
 from backends.operations.resume import describe, resume
+from backends.operations.workflows.fixes.catalog import When, in_short, vm_fixes
+from backends.operations.workflows.fixes.deferred import cancel, due_fixes, waiting
+from backends.operations.workflows.fixes.proposal import Fixes, propose_fixes
 from tui.dialogs.content import (
     Confirmation,
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.model.replace import replace
-from backends.operations.core.proposal import AnyProposal
+from backends.operations.planning.proposal import AnyProposal
 from tui.actions.move import DragBoard
 from tui.dialogs.content import Then
 from tui.session.runner import ActionRunner, running_action

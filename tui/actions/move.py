@@ -19,10 +19,10 @@ from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.core.measurements import estimate_migrations
-from backends.operations.core.protection import protections
-from backends.operations.core.steps import require_vm
-from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_move
+from backends.operations.checks.measurements import estimate_migrations
+from backends.operations.checks.protection import protections
+from backends.operations.states import require_vm
+from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_move
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (

@@ -14,11 +14,12 @@ from backends.model.overview import NO_EDITS, Editable, PlanEdits
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import bytes_text
-from backends.operations.core.completion import advise, with_report
-from backends.operations.core.proposal import AnyProposal, Context, P, Proposal
-from backends.operations.core.steps import ProgressCallback, require_vm
-from backends.operations.fixes.fit import propose_fit
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.completion import advise, with_report
+from backends.operations.planning.proposal import AnyProposal, Context, P, Proposal
+from backends.operations.progress import ProgressCallback
+from backends.operations.states import require_vm
+from backends.operations.workflows.fixes.live_migration import propose_fit
 from tui.dialogs.content import (
     Confirmation,
     Replan,

@@ -18,21 +18,21 @@ from backends.model.overview import NodeRow, Overview
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.core.marks import new_mark
-from backends.operations.core.protection import protections
-from backends.operations.evacuation.rules import on_node
-from backends.operations.reboot.outdated import outdated
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import reboot_of, unfinished_reboot
-from backends.operations.reboot.proposal import (
+from backends.operations.checks.protection import protections
+from backends.operations.sending.marks import new_mark
+from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.reboot.journal import reboot_of, unfinished_reboot
+from backends.operations.workflows.reboot.outdated import outdated
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import (
     find_failed_update,
     lock_reboot,
     propose_end,
     propose_reboot,
     propose_rest,
 )
-from backends.operations.reboot.readiness import Examination, find_problems
-from backends.operations.reboot.rules import Turn, in_order, members
+from backends.operations.workflows.reboot.readiness import Examination, find_problems
+from backends.operations.workflows.reboot.schedule import Turn, in_order, members
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from backends.operations.rescue.proposal import abort_or_recover
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.rescue import abort_or_recover
 from tui.action import Action, ActionSpec
 from tui.actions.balance import BALANCE, BalanceAction
 from tui.actions.change import CHANGES, ChangeAction, OfferedChange

@@ -12,17 +12,17 @@ from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError
 from backends.model.keys import own_key
 from backends.model.replace import replace
-from backends.operations.core.proposal import Proposal
-from backends.operations.core.steps import ProgressCallback
-from backends.operations.rescue.proposal import (
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Proposal
+from backends.operations.progress import ProgressCallback
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.rescue import (
     RESCUE_TEXTS,
     Rescue,
     abort_or_recover,
     propose_rescue,
     why_no_rescue,
 )
-from backends.operations.rescue.steps import RescueMode
-from backends.operations.runner import run_proposal
 from tui.action import ActionSpec, Scope
 from tui.actions.live_dialog import following_migration
 from tui.dialogs.content import (

@@ -9,10 +9,10 @@ from msgspec import Struct
 
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from backends.operations.adoption.release import propose_release
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.series import name_or_count
-from backends.operations.fixes.fit import propose_fit, propose_fits
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.planning.series import name_or_count
+from backends.operations.workflows.adoption.release import propose_release
+from backends.operations.workflows.fixes.live_migration import propose_fit, propose_fits
 from tui.action import ActionSpec, Scope
 from tui.actions.marked import start_and_unmark
 from tui.actions.plan_editor import PlanEditor
@@ -30,8 +30,8 @@ class Setup(Struct, frozen=True):
 
 async def _propose_adoption(context: Context, domain: str) -> AnyProposal:
     # Imported here, so that the board appears before the doctor is loaded.
-    from backends.operations.adoption.proposal import propose_adoption
-    from backends.operations.adoption.resource import Wishes
+    from backends.operations.workflows.adoption.proposal import propose_adoption
+    from backends.operations.workflows.adoption.resource import Wishes
 
     return await propose_adoption(context, domain, Wishes())
 

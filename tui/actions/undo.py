@@ -9,7 +9,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import moment_text
-from backends.operations.core.spec import PastAction
+from backends.operations.planning.spec import PastAction
 from backends.operations.undo import (
     past_actions,
     propose_undo,

@@ -7,9 +7,9 @@ from functools import partial
 from backends.analysis.states import node_state_text
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
-from backends.operations.failback import propose_return
-from backends.operations.move.proposal import MoveProposal
-from backends.operations.unstandby import (
+from backends.operations.workflows.failback import propose_return
+from backends.operations.workflows.move.proposal import MoveProposal
+from backends.operations.workflows.unstandby import (
     propose_unstandby,
     require_endable,
 )

@@ -20,7 +20,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.replace import replace
-from backends.operations.rescue.explanation import with_own_abort
+from backends.operations.supervising.rescue.own_abort import with_own_abort
 from tui.action import ActionSpec, Scope
 from tui.dialogs.notice import Shown
 from tui.session.events import SessionEvents

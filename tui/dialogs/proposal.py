@@ -18,7 +18,7 @@ from backends.model.overview import Memory, Overview
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
-from backends.operations.core.proposal import (
+from backends.operations.planning.proposal import (
     LOSE,
     OVERFILL,
     UNCHECKED,
@@ -28,7 +28,7 @@ from backends.operations.core.proposal import (
     Proposal,
     Remark,
 )
-from backends.operations.move.proposal import move_title
+from backends.operations.workflows.move.proposal import move_title
 from tui.dialogs.content import (
     MEANINGS,
     Answer,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from textual.content import Content
 
 from backends.model.keys import own_key
-from backends.operations.reboot.progress import name_with_verb
+from backends.operations.workflows.reboot.journal import name_with_verb
 from tui.actions.live_dialog import countdown
 from tui.dialogs.notice import Dialog, Shown
 from tui.screens.controller import Controller

@@ -13,7 +13,7 @@ from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from backends.operations.core.completion import advise
+from backends.operations.planning.completion import advise
 from tui.action import ActionSpec, Scope
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection

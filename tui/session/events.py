@@ -15,8 +15,8 @@ from backends.model.cluster import LOST, Cluster, Node
 from backends.model.errors import VmferryError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
-from backends.operations.core.steps import Progress, Stage
 from backends.operations.planned_events import is_planned
+from backends.operations.progress import Progress, Stage
 
 KEPT = 1000
 """The number of events that are kept."""

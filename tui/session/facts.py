@@ -105,7 +105,7 @@ def _find_left_off(cluster: Cluster) -> tuple[str, ...]:
     if not any(node.rolling_reboot for node in cluster.nodes):
         return ()
     from backends.journal.store import Journal
-    from backends.operations.reboot.progress import find_left_off
+    from backends.operations.workflows.reboot.journal import find_left_off
 
     return find_left_off(Journal.default(), cluster)
 

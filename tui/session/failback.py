@@ -8,8 +8,8 @@ from functools import partial
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import VmferryError
 from backends.model.keys import own_key
-from backends.operations.failback import find_returns
-from backends.operations.former_vms import FormerVMs, find_former_vms, wait_for_failover
+from backends.operations.workflows.failback import find_returns
+from backends.operations.workflows.former_vms import FormerVMs, find_former_vms, wait_for_failover
 from tui.session.runner import ActionRunner
 
 _NOTICE_S = 20

@@ -10,7 +10,7 @@ from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
 from backends.model.keys import own_key
 from backends.model.timeline import Severity
-from backends.operations.rescue.recovery import is_protected
+from backends.operations.supervising.rescue.recovery import is_protected
 from tui.session.runner import ActionRunner
 
 

@@ -9,11 +9,11 @@ from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused, VmferryError
 from backends.model.keys import own_key
 from backends.model.plan import Verdict
-from backends.operations.core.steps import STUCK_AFTER_S
-from backends.operations.core.waiter import Waiter
-from backends.operations.move.proposal import MoveProposal, moves_of
-from backends.operations.move.queue import MoveQueue
-from backends.operations.runner import safe_path
+from backends.operations.execution import safe_path
+from backends.operations.sending.waiter import Waiter
+from backends.operations.states import STUCK_AFTER_S
+from backends.operations.workflows.move.proposal import MoveProposal, moves_of
+from backends.operations.workflows.move.queue import MoveQueue
 from tui.session.runner import ActionRunner, RunningAction
 
 

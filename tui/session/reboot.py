@@ -16,9 +16,9 @@ from backends.model.errors import VmferryError
 from backends.model.keys import own_key
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
-from backends.operations.core.run import Run
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.reboot.progress import (
+from backends.operations.progress import Progress, Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.reboot.journal import (
     AFTER_FAILED_UPDATE,
     GIVE_UP,
     GO_ON,
@@ -28,8 +28,8 @@ from backends.operations.reboot.progress import (
     read_notes,
     unfinished_reboot,
 )
-from backends.operations.reboot.proposal import RebootProposal
-from backends.operations.reboot.rules import in_order
+from backends.operations.workflows.reboot.proposal import RebootProposal
+from backends.operations.workflows.reboot.schedule import in_order
 from tui.session.runner import ActionRunner, RunningAction
 
 _OUTPUT_LINES = 3

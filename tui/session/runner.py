@@ -31,11 +31,11 @@ from backends.operations.checklist.tracking import (
     observe,
     open_checklist,
 )
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Progress, RunWorkflow, Stage
-from backends.operations.move.following import RECALLED_WITHIN_S
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Progress, RunWorkflow, Stage
 from backends.operations.resume import describe, find_interrupted, resume
-from backends.operations.runner import run_proposal
+from backends.operations.workflows.move.following import RECALLED_WITHIN_S
 from tui.dialogs.content import READ_ONLY, Confirmation, Make, Then, point, refused
 from tui.dialogs.notice import error_content
 from tui.session.events import SessionEvents

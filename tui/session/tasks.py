@@ -13,8 +13,8 @@ from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
 from backends.model.text import duration_text, percent_text, rate_text, some_of
 from backends.operations.checklist.tracking import Checklist
-from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
-from backends.operations.reboot.progress import name_with_verb
+from backends.operations.workflows.reboot.boot_id import BOOTS_WITHIN_S
+from backends.operations.workflows.reboot.journal import name_with_verb
 from tui.session.checklist import list_nodes, list_output, list_vms, with_queue
 from tui.session.power import PowerService
 from tui.session.reboot import RebootService, RebootState

@@ -23,8 +23,8 @@ from backends.operations.checklist.trips import (
     observe_trip,
     plan_trip,
 )
-from backends.operations.core.proposal import AnyProposal
-from backends.operations.core.steps import Progress, Stage, TurnStep
+from backends.operations.planning.proposal import AnyProposal
+from backends.operations.progress import Progress, Stage, TurnStep
 
 _OUTPUT_LINES = 20
 _RESCUING = (Stage.GUARDING, Stage.ABORTING)

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from backends.model.errors import VmferryError
-from backends.operations.core.guests import take_census, take_quick_census
+from backends.operations.checks.census import take_census, take_quick_census
 from lab import Lab
 from support.waiting import until
 

@@ -10,11 +10,11 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VMState
 from backends.model.errors import Refused, WorkflowFailed
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.steps import RescueMode
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Progress, Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.rescue import propose_rescue
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, held, set_speed, slowed
 from support.engine.acting import clear, copied, foreign_move, modify, moving, rescue, to_and_fro

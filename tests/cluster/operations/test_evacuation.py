@@ -9,11 +9,11 @@ import pytest
 from backends.clusters.live.backend import LiveBackend
 from backends.journal.store import Journal
 from backends.model.cluster import HypervisorState
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Stage
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.unstandby import propose_unstandby
 from lab import Lab
 from support.live.login import login_to
 from support.operations.failback import propose_failback

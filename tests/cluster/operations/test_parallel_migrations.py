@@ -11,10 +11,10 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
 from backends.model.errors import VmferryError
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Progress
-from backends.operations.move.proposal import propose_move
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Progress
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.move.proposal import propose_move
 from lab import Lab
 from lab.pace import held
 from support.engine.acting import (

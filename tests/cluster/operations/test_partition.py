@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from backends.model.errors import WorkflowFailed
-from backends.operations.core.steps import Stage
+from backends.operations.progress import Stage
 from lab.network import address
 from lab.pace import DOMAINS, held
 from support.engine.acting import copied

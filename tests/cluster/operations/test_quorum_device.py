@@ -7,7 +7,7 @@ import pytest
 from backends.audit.run import audit
 from backends.doctor.examine import examine
 from backends.model.findings import State
-from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from lab import Lab
 from lab.quorum_device import attached, cut
 from support.engine.fixtures import new_backend

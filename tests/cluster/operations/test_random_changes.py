@@ -17,13 +17,13 @@ from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.model.plan import Plan, VerdictKind
-from backends.operations.change.kinds import SPECS
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.core.spec import PastAction
-from backends.operations.move.proposal import propose_move
+from backends.operations.planning.proposal import Context
+from backends.operations.planning.spec import PastAction
 from backends.operations.undo import past_actions, propose_undo
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.kinds import SPECS
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.move.proposal import propose_move
 from lab import VMS, Lab
 from support.engine.acting import to_and_fro
 from support.engine.aftermath import Aftermath, configuration

@@ -8,8 +8,8 @@ import pytest
 
 from backends.model.cluster import VMState
 from backends.model.errors import WorkflowFailed
-from backends.operations.rescue import location
 from backends.operations.resume import resume
+from backends.operations.supervising.rescue import location
 from lab import Lab
 from lab.pace import held
 from support.engine.acting import foreign_move

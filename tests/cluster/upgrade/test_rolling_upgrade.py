@@ -12,10 +12,10 @@ from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from lab import Lab
 from lab.pace import held
 from support.engine.acting import copied, move, moving, propose, rescue

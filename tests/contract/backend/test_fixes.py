@@ -13,11 +13,11 @@ from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import ActionKind
-from backends.operations.core.simulation import predict_side_effects
-from backends.operations.core.steps import Stage as Step
-from backends.operations.fixes.deferred import due_fixes, waiting
-from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.progress import Stage as Step
 from backends.operations.resume import resume
+from backends.operations.workflows.fixes.catalog import VmFix, When, guests_stopped, vm_fixes
+from backends.operations.workflows.fixes.deferred import due_fixes, waiting
 from support.operations.acts import apply_fix
 from support.stages.stage import Stage
 from support.workflow_helpers import carry_out, interrupted, written

@@ -11,7 +11,7 @@ from backends.model import commands
 from backends.model.cluster import Cluster, NodeState, VMState
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
-from backends.operations.core import steps
+from backends.operations import states as steps
 from support.operations import acts
 from support.stages.stage import Build, Stage
 from support.workflow_helpers import carry_out

@@ -17,7 +17,7 @@ from backends.doctor.checks.storage.disks import PLACES
 from backends.model import commands
 from backends.model.findings import ProbeResult
 from backends.model.replace import replace
-from backends.operations.core.run import Run
+from backends.operations.sending.run import Run
 from support.storage.cases import place, places
 
 DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4

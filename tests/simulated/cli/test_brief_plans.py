@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from backends.operations.power.deadline import proposal as deadline
+from backends.operations.workflows.power.deadline import proposal as deadline
 from support.cli.scene import calm
 
 

@@ -9,7 +9,7 @@ from backends.model.checklist import Item, Status
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import Checklist, advance, close
 from backends.operations.checklist.trips import Trip, plan_trip
-from backends.operations.core.steps import Progress, Stage, TurnStep
+from backends.operations.progress import Progress, Stage, TurnStep
 from support.cli.scene import calm, copying, end_of, on
 from support.cli.terminal import on_terminal
 from tui.cli.formats.checklist import format_running

@@ -9,7 +9,7 @@ from backends.clusters.simulated import SimulatedBackend, probes
 from backends.doctor.checks.guest import syntax
 from backends.model.errors import Refused
 from backends.model.findings import ProbeResult
-from backends.operations.core.run import Run
+from backends.operations.sending.run import Run
 
 VM, FILE = "api", "/etc/libvirt/vm/api.xml"
 DISK = "<disk type='file'><source file='/vm/new.img'/><target dev='vdb'/></disk></devices>"

@@ -12,7 +12,7 @@ from backends.clusters.simulated.history import SimulatedHistory
 from backends.history import displaced
 from backends.model import commands
 from backends.model.errors import Unreachable
-from backends.operations.evacuation import run as evacuation
+from backends.operations.workflows.evacuation import run as evacuation
 from support.cli.scene import on
 
 NODE = "alpha"

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from backends.model.errors import BadConfiguration, Refused, VmferryError, WorkflowFailed
-from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow, Stage
+from backends.operations.progress import Progress, ProgressCallback, RunWorkflow, Stage
 from tui.cli.runner.progress import ProgressPrinter
 from tui.cli.runner.run import run_workflow
 from tui.cli.runner.subject import Subject

@@ -9,7 +9,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.workflows.reboot.journal import unfinished_reboot
 from support.cli.scene import calm
 from support.workflow_helpers import found, written
 

@@ -11,10 +11,10 @@ from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.errors import Refused
 from backends.model.replace import replace
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.completion import complete
-from backends.operations.core.proposal import Context
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
 from support.storage.guest_state import add_local_nvram, add_transient_tpm
 from support.workflow_helpers import confirm_and_run, written
 

@@ -7,9 +7,9 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend, World
 from backends.model.cluster import VMState
 from backends.model.plan import Plan
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.rescue.run import objection
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.run import objection
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 
 
 async def said(backend: SimulatedBackend, vm: str, node: str) -> tuple[Plan, str]:

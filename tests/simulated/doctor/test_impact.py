@@ -30,7 +30,7 @@ from backends.model.findings import (
 from backends.model.impact import AT_RISK, CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Impact, Start, Stop
 from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
-from backends.operations.fixes.fitting import plan_fitting
+from backends.operations.workflows.fixes.shortcomings import plan_fitting
 from support.operations.scene import living
 from support.storage.ceph import osd_answers
 

@@ -10,9 +10,9 @@ from backends.doctor.recheck import check_migrations
 from backends.journal.store import Journal
 from backends.model.findings import TROUBLE, Code, Probe, ProbeResult
 from backends.model.replace import replace
-from backends.operations.core.completion import complete
-from backends.operations.core.proposal import Context
-from backends.operations.move.proposal import propose_move
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.move.proposal import propose_move
 
 
 class Listening(SimulatedBackend):

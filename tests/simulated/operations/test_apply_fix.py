@@ -16,13 +16,13 @@ from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Finding, Fix, Report, State, Topic
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.core.steps import Stage
-from backends.operations.fixes.deferred import cancel, due_fixes, waiting
-from backends.operations.fixes.proposal import propose_fixes
-from backends.operations.fixes.rules import VmFix, When, vm_fixes
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.progress import Stage
 from backends.operations.resume import describe, resume
-from backends.operations.runner import run_proposal
+from backends.operations.workflows.fixes.catalog import VmFix, When, vm_fixes
+from backends.operations.workflows.fixes.deferred import cancel, due_fixes, waiting
+from backends.operations.workflows.fixes.proposal import propose_fixes
 from support.operations.acts import apply_fix
 from support.operations.scene import boots, typed
 from support.waiting import until

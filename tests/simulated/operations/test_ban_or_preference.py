@@ -13,11 +13,11 @@ from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.change.run import predict_change
-from backends.operations.core.proposal import Context
+from backends.operations.planning.proposal import Context
 from backends.operations.undo import past_actions
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.change.run import predict_change
 from simulated.operations.test_changes import make, planned
 from simulated.operations.test_undo import undo
 from support.operations.scene import boots, calm, rebooted

@@ -10,9 +10,9 @@ from backends.clusters.simulated import SimulatedBackend, snapshot
 from backends.model import commands
 from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
 from backends.model.errors import Refused
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.rescue.supervisor import start_operation
+from backends.operations.progress import Stage
+from backends.operations.supervising.supervisor import start_operation
+from backends.operations.workflows.evacuation.fates import EvacuationWay
 from support.operations.acts import confirm, evacuate, move, planned_move
 from support.operations.scene import HookedWriter, boots, place, running_on, typed
 from support.workflow_helpers import carry_out, found

@@ -10,11 +10,11 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import ChangeKind
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
 from support.operations.acts import confirm, next_start, rescue
 from support.operations.scene import boots, calm, left_behind, rebooted, typed
 from support.waiting import until

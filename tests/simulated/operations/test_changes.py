@@ -17,13 +17,13 @@ from backends.model.cluster import NodeState, VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
 from backends.model.replace import replace
-from backends.operations.change.proofs import is_reached
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.core.steps import Progress, Stage
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.progress import Progress, Stage
 from backends.operations.resume import resume
-from backends.operations.runner import run_proposal
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proofs import is_reached
+from backends.operations.workflows.change.proposal import propose_change
 from support.operations.acts import make_change
 from support.operations.scene import boots, calm, rebooted, running_on
 from support.waiting import until

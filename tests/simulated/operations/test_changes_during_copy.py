@@ -12,13 +12,13 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.errors import TimedOut
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Progress
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.move.proposal import propose_move
-from backends.operations.rescue.hazards import EndangeredCopies
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Progress
+from backends.operations.supervising.hazards import EndangeredCopies
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.move.proposal import propose_move
 from support.operations.acts import evacuate
 from support.waiting import until
 from support.workflow_helpers import confirm_and_run, cut_short, found, unfinished

@@ -9,12 +9,12 @@ from backends.clusters.simulated import probes
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.errors import Refused
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import last_evacuees
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.evacuation.run import last_evacuees
 from support.operations.acts import confirm, next_start, planned_move
 from support.operations.scene import boots, calm, left_behind, place, rebooted, running_on, typed
 from support.waiting import until

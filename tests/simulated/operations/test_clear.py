@@ -10,9 +10,9 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.clear import propose_clear
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Progress, Stage
+from backends.operations.workflows.move.clear import propose_clear
 from support.operations.acts import UNPROTECTED, clear, confirm, next_start, planned_move
 from support.operations.scene import boots, calm, configured, place, rebooted, typed
 from support.waiting import until

@@ -12,8 +12,8 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.plan import Command
-from backends.operations.core.steps import Progress
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.progress import Progress
+from backends.operations.workflows.evacuation.fates import EvacuationWay
 from support.operations.acts import evacuate, move
 from support.operations.scene import HookedWriter, boots, place, rebooted, running_on
 from support.waiting import until

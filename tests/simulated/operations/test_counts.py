@@ -9,10 +9,10 @@ import pytest
 from backends.audit.impact import audit_moves
 from backends.model.audit import PlannedMoves
 from backends.model.commands import move
-from backends.operations.core import measurements
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.move.proposal import propose_move
+from backends.operations.checks import measurements
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.proposal import propose_move
 from backends.pacemaker.quorum import QUORUM
 from support.workflow_helpers import confirm_and_run, written
 

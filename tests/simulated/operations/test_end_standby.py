@@ -13,11 +13,11 @@ from backends.model.errors import WorkflowFailed
 from backends.model.findings import Finding, Report, Topic
 from backends.model.findings import State as DoctorState
 from backends.model.impact import MIGRATION_FAILS
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Progress, Stage
 from backends.operations.resume import resume
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.acts import end_standby, evacuate
 from support.operations.failback import find_failback
 from support.operations.scene import boots, place, rebooted, typed

@@ -15,14 +15,14 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Command
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.move.queue import MoveQueue
-from backends.operations.runner import run_proposal
-from backends.operations.unstandby import predict_end_of_standby
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.progress import Progress, Stage
+from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.queue import MoveQueue
+from backends.operations.workflows.unstandby import predict_end_of_standby
 from support.operations.acts import confirm, end_standby, evacuate, next_start
 from support.operations.failback import find_failback, propose_failback
 from support.operations.scene import (

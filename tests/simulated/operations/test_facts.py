@@ -17,12 +17,12 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Facts, Finding, ProbeResult, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.move.proposal import propose_move
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.proposal import propose_move
 from support.storage.replicas import connected, on_drbd, split
 from support.workflow_helpers import confirm_and_run, written
 

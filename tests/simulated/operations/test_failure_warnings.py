@@ -6,8 +6,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.replace import replace
-from backends.operations.core.failure_warnings import warn_of_failures
-from backends.operations.core.safeguards import Safeguard, Safeguards
+from backends.operations.checks.safeguards import Safeguard, Safeguards
+from backends.operations.planning.failure_warnings import warn_of_failures
 
 SOURCES = {"web1": "alpha", "ldap": "alpha", "monitoring": "bravo"}
 

@@ -14,9 +14,13 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import Fencing, StaleSource
 from backends.model.errors import Refused, TimedOut, WorkflowFailed
-from backends.operations import fence_test
-from backends.operations.core.proposal import Context
-from backends.operations.fence_test import last_fencings, plan_fence_test, propose_fence_test
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows import fence_test
+from backends.operations.workflows.fence_test import (
+    last_fencings,
+    plan_fence_test,
+    propose_fence_test,
+)
 from support.operations.acts import end_standby
 from support.operations.scene import boots, living, rebooted, typed
 from support.waiting import until

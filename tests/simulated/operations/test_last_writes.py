@@ -1,10 +1,10 @@
 """The last writes of an operation obey the same rules as its first."""
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.operations.core.proposal import Context
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.operations.acts import move
 from support.operations.scene import HookedWriter, typed
 from support.workflow_helpers import carry_out, failure_of
@@ -28,7 +28,9 @@ async def test_a_rolling_reboot_removes_no_mark_during_the_copy_of_a_colleague(
         async def note(command):
             during_copy.extend(command.purpose for _ in backend.world.cluster().migrations)
 
-        monkeypatch.setattr("backends.operations.reboot.run.wait_for_libvirt", move_by_hand)
+        monkeypatch.setattr(
+            "backends.operations.workflows.reboot.run.wait_for_libvirt", move_by_hand
+        )
         backend.writer = HookedWriter(backend.writer, note)
         plan = await plan_rolling_reboot(backend, ["charlie"])
         proposal = await propose_reboot(context, plan)

@@ -10,9 +10,9 @@ from backends.doctor.examine import examine
 from backends.model.audit import Fate
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.cli.scene import calm
 from support.virtual_clock import virtually
 from support.workflow_helpers import leave_room

@@ -14,7 +14,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import Phase, VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.plan import Command, VerdictKind
-from backends.operations.core.steps import Progress, Stage
+from backends.operations.progress import Progress, Stage
 from support.operations.acts import UNPROTECTED, clear, confirm, move, next_start, planned_move
 from support.operations.scene import HookedWriter, calm, configured
 from support.waiting import until

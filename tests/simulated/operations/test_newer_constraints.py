@@ -9,15 +9,15 @@ import pytest
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.fixes.proposal import propose_fixes
-from backends.operations.fixes.rules import vm_fixes
-from backends.operations.move.clear import propose_clear, propose_clears
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.fixes.catalog import vm_fixes
+from backends.operations.workflows.fixes.proposal import propose_fixes
+from backends.operations.workflows.move.clear import propose_clear, propose_clears
+from backends.operations.workflows.rescue import propose_rescue
 from support.operations.acts import clear, evacuate, next_start, rescue
 from support.operations.scene import calm, typed
 from support.workflow_helpers import confirm_and_run, cut_short, failure_of, found, is_copying

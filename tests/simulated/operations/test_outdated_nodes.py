@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.model.errors import Refused, Unknown
-from backends.operations.reboot.outdated import outdated
+from backends.operations.workflows.reboot.outdated import outdated
 from support.operations.scene import calm
 
 BOOTED = "1700000000"

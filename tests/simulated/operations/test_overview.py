@@ -7,10 +7,10 @@ import pytest
 from backends.model.errors import Refused
 from backends.model.overview import Fate, PlanEdits, Row
 from backends.model.replace import replace
-from backends.operations.core.overview import add_overview
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.move.proposal import propose_move, propose_moves
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.overview import add_overview
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.workflows.move.proposal import propose_move, propose_moves
 from support.workflow_helpers import confirm_and_run, found, leave_room, written
 from tui.dialogs.proposal import proposal_dialog
 

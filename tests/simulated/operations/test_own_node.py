@@ -6,12 +6,12 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.model import commands
 from backends.model.reboot import Pause, RollingReboot
-from backends.operations.core.proposal import Context
-from backends.operations.fence_test import propose_fence_test
-from backends.operations.reboot.boot_id import boot_id
-from backends.operations.reboot.own_node import find_own_node, reboot_warnings
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot, propose_rest
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.reboot.boot_id import boot_id
+from backends.operations.workflows.reboot.own_node import find_own_node, reboot_warnings
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
 from support.operations.scene import living, typed
 from support.workflow_helpers import confirm_and_run
 

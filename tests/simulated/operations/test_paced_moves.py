@@ -10,8 +10,8 @@ from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend, commands
 from backends.clusters.simulated.state import MiB
 from backends.model.cluster import Phase
-from backends.operations.core.waiter import has_fragile_copy
-from backends.operations.move import recall
+from backends.operations.sending.waiter import has_fragile_copy
+from backends.operations.workflows.move import recall
 from backends.writer import CommandResult
 from support.operations.acts import next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted

@@ -21,26 +21,26 @@ from backends.model.migration import MigrationPolicy
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.resources import Resource
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.closing import ClosingCheck
-from backends.operations.core.completion import with_report
-from backends.operations.core.proposal import AnyProposal, Consent, Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.fence_test import propose_fence_test
-from backends.operations.fixes.proposal import propose_fixes
-from backends.operations.fixes.rules import vm_fixes
-from backends.operations.move.clear import propose_clear
-from backends.operations.move.proposal import MoveOptions, propose_move
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.steps import RescueMode
-from backends.operations.rescue.supervisor import start_operation
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.completion import with_report
+from backends.operations.planning.proposal import AnyProposal, Consent, Context
+from backends.operations.progress import Stage
+from backends.operations.supervising.closing import ClosingCheck
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.supervisor import start_operation
 from backends.operations.undo import past_actions, propose_undo
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.fixes.catalog import vm_fixes
+from backends.operations.workflows.fixes.proposal import propose_fixes
+from backends.operations.workflows.move.clear import propose_clear
+from backends.operations.workflows.move.proposal import MoveOptions, propose_move
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
+from backends.operations.workflows.rescue import propose_rescue
+from backends.operations.workflows.unstandby import propose_unstandby
 from support.cli.still_backend import StillBackend
 from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
@@ -374,7 +374,7 @@ async def test_findings_of_the_doctor_are_in_the_plan_with_their_age(journal, mi
 
 
 async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journal, monkeypatch):
-    monkeypatch.setattr("backends.operations.core.closing.IDLE_S", 0.0)
+    monkeypatch.setattr("backends.operations.supervising.closing.IDLE_S", 0.0)
     vm = VM("web1", VMState.RUNNING, node="alpha", nodes=("alpha",))
     async with StillBackend(Cluster(vms=(vm,))) as backend:
         backend.writer = object()  # only so that it is not read-only

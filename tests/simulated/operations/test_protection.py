@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.rescue.jobs import tune_migration
+from backends.operations.supervising.rescue.jobs import tune_migration
 from support.operations.acts import move, planned_move
 from support.operations.scene import boots, rebooted
 from support.workflow_helpers import carry_out, found

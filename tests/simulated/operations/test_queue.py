@@ -18,9 +18,9 @@ from backends.model.cluster import Phase
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.control import ABORTING, STOPPED
-from backends.operations.move.queue import MoveQueue
+from backends.operations.progress import Progress, Stage
+from backends.operations.workflows.move.control import ABORTING, STOPPED
+from backends.operations.workflows.move.queue import MoveQueue
 from support.operations.acts import enqueue, move, next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.waiting import until
@@ -131,7 +131,7 @@ async def test_next_move_is_not_sent_if_verifying_the_previous_fails(
         return {SEVERAL[0]: "it runs twice"}
 
     monkeypatch.setattr(backend, "plan", note_plan)
-    monkeypatch.setattr("backends.operations.core.closing.find_copies", find_a_copy)
+    monkeypatch.setattr("backends.operations.supervising.closing.find_copies", find_a_copy)
     assert "it runs twice" in str(await failure_of(carry_out(queue.run)))
     assert [*states(queue).values()] == [ItemState.DONE, ItemState.SKIPPED, ItemState.SKIPPED]
     assert [place(backend, vm) == "bravo" for vm in SEVERAL] == [True, False, False]

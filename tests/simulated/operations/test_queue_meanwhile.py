@@ -18,9 +18,9 @@ from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.move.proposal import moves_of
-from backends.operations.move.queue import MoveQueue
-from backends.operations.runner import safe_path
+from backends.operations.execution import safe_path
+from backends.operations.workflows.move.proposal import moves_of
+from backends.operations.workflows.move.queue import MoveQueue
 from support.operations.acts import UNPROTECTED, next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted, typed
 from support.waiting import until

@@ -8,12 +8,12 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB
 from backends.model.overview import NO_EDITS, Fate, PlanEdits
 from backends.model.replace import replace
-from backends.operations.core.overview import add_overview
-from backends.operations.core.proposal import Context
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot
-from backends.operations.reboot.readiness import find_problems
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.overview import add_overview
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
+from backends.operations.workflows.reboot.readiness import find_problems
 from support.operations.scene import living
 from support.workflow_helpers import found, leave_room
 

@@ -15,11 +15,11 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.rescue.steps import RescueMode
-from backends.operations.rescue.supervisor import start_operation
+from backends.operations.progress import Progress, Stage
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.supervisor import start_operation
+from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until

@@ -7,7 +7,7 @@ import pytest
 from backends.doctor.checks.storage import drbd
 from backends.doctor.recheck import check_migrations
 from backends.model.errors import TimedOut
-from backends.operations.rescue.replicas import ReplicaWatch
+from backends.operations.supervising.replicas import ReplicaWatch
 from support.operations.scene import calm
 from support.storage import replicas
 

@@ -6,11 +6,11 @@ import pytest
 
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
 from support.operations.acts import confirm, move, next_start
 from support.operations.scene import boots, calm, configured, left_behind, place, rebooted, typed
 from support.workflow_helpers import (

@@ -16,14 +16,14 @@ from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import HARMLESS
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.reboot.failback import ReturnOfVMs
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.reboot.failback import ReturnOfVMs
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.operations.acts import continue_reboot, go_on, move, rolling_reboot
 from support.operations.scene import boots, configured, left_behind, living, place, rebooted
 from support.workflow_helpers import (

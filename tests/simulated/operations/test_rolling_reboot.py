@@ -20,12 +20,12 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.proposal import propose_move
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import unfinished_reboot
-from backends.operations.reboot.proposal import propose_reboot
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Progress, Stage
+from backends.operations.workflows.move.proposal import propose_move
+from backends.operations.workflows.reboot.journal import unfinished_reboot
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.operations.acts import (
     continue_reboot,
     end_reboot,

@@ -7,15 +7,15 @@ import pytest
 from backends.model.change import ChangeKind
 from backends.model.errors import Refused
 from backends.model.overview import PlanEdits
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.core.steps import Stage
-from backends.operations.fixes.fit import propose_fits
-from backends.operations.move.clear import propose_clears
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.progress import Stage
 from backends.operations.resume import resume
-from backends.operations.runner import run_proposal
 from backends.operations.undo import past_actions, propose_undo
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.fixes.live_migration import propose_fits
+from backends.operations.workflows.move.clear import propose_clears
 from support.operations.scene import HookedWriter, boots, calm, left_behind, rebooted, typed
 from support.workflow_helpers import (
     at,

@@ -31,10 +31,10 @@ from backends.model.findings import (
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.resources import Resource
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.fence_test import plan_fence_test
-from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.fence_test import plan_fence_test
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.pacemaker.quorum import parse_votes
 from support.operations.acts import go_on, rolling_reboot
 from support.operations.scene import living

@@ -9,9 +9,9 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.acts import evacuate, planned_move
 from support.operations.scene import calm, place
 from support.workflow_helpers import carry_out, confirm_and_run, failure_of, written

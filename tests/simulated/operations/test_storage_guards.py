@@ -14,13 +14,13 @@ from backends.model.findings import ProbeResult
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.replicas import StorageServer
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.fence_test import propose_fence_test
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_rest
-from backends.operations.reboot.readiness import ask_shutdown
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_rest
+from backends.operations.workflows.reboot.readiness import ask_shutdown
 from support.operations.acts import rolling_reboot
 from support.operations.scene import living
 from support.storage.recordings import results

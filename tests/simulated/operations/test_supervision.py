@@ -15,15 +15,15 @@ from backends.model.errors import CommandFailed, NotPermitted, TimedOut, Unreach
 from backends.model.meaning import Verb
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.completion import with_report
-from backends.operations.core.proposal import Consent, Context
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.move.proposal import propose_move
-from backends.operations.runner import run_proposal, safe_path
+from backends.operations.execution import run_proposal, safe_path
+from backends.operations.planning.completion import with_report
+from backends.operations.planning.proposal import Consent, Context
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.proposal import propose_move
 from support.operations.acts import confirm, move, next_start, planned_move
 from support.operations.scene import HookedWriter, calm, configured, running_on, typed
 from support.storage import replicas

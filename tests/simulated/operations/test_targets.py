@@ -7,13 +7,13 @@ import pytest
 from backends.analysis.moves.footprint import occupied_bytes
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.overview import PlanEdits
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.failback import find_returns
-from backends.operations.move.balance import plan_balance, propose_balance
-from backends.operations.move.returns import plan_returns
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.failback import find_returns
+from backends.operations.workflows.move.balance import plan_balance, propose_balance
+from backends.operations.workflows.move.returns import plan_returns
 from support.cli.scene import calm, on
 from support.operations.staged import StagedCluster
 from support.virtual_clock import virtually

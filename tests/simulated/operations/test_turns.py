@@ -6,8 +6,8 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.evacuation.fates import EvacuationWay
 from support.operations.acts import clear, confirm, evacuate, move, planned_move, rescue
 from support.operations.scene import boots, calm, configured, left_behind, rebooted
 from support.plans import warned_of

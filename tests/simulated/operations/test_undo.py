@@ -8,7 +8,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.operations.core.proposal import Context
+from backends.operations.planning.proposal import Context
 from backends.operations.undo import past_actions, propose_undo
 from simulated.operations.test_changes import make
 from support.operations.acts import move

@@ -13,18 +13,18 @@ from backends.model.change import ChangeKind
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.rules import plan_change
-from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.move.balance import propose_balance
-from backends.operations.move.proposal import propose_move
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot
-from backends.operations.runner import run_proposal
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.balance import propose_balance
+from backends.operations.workflows.move.proposal import propose_move
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
+from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.failback import propose_failback
 from support.operations.scene import HookedWriter, living, place, typed
 from support.workflow_helpers import confirm_and_run, failure_of

@@ -11,10 +11,10 @@ from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.state import MiB
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.reboot import Pause
-from backends.operations.core.proposal import Context
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot, propose_rest
-from backends.operations.runner import run_proposal
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
 from support.operations.scene import living
 
 

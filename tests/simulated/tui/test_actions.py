@@ -12,10 +12,10 @@ from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.cluster import NodeState
 from backends.model.replace import replace
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.rules import plan_change
-from backends.operations.rescue.proposal import abort_or_recover
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.rescue import abort_or_recover
 from support.operations.scene import boots, calm, place, typed
 from support.recording_ui import Table, text
 from support.waiting import until

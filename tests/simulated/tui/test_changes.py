@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import VMState
-from backends.operations.move.proposal import propose_move
+from backends.operations.workflows.move.proposal import propose_move
 from support.app_operator import at_the_app
 from support.storage.guest_state import add_transient_tpm
 from support.workflow_helpers import found, written

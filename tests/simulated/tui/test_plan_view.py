@@ -6,8 +6,8 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model.errors import WorkflowFailed
 from backends.model.overview import Fate, Memory, NodeRow, Overview, Row
 from backends.model.replace import replace
-from backends.operations.core.proposal import Remark
-from backends.operations.move.proposal import propose_move
+from backends.operations.planning.proposal import Remark
+from backends.operations.workflows.move.proposal import propose_move
 from support.app_operator import STRIDE_S, Operator, at_the_app
 from support.app_scene import boots, confirm, until_arrived, vm_of, writes
 from support.operations.scene import living

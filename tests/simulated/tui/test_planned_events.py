@@ -12,7 +12,7 @@ from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.fence_test import plan_fence_test
+from backends.operations.workflows.fence_test import plan_fence_test
 from support.operations.acts import move, prove_fencing
 from support.operations.scene import calm, running_on
 from support.waiting import until

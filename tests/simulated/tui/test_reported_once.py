@@ -9,7 +9,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.operations.core.steps import Progress, Stage
+from backends.operations.progress import Progress, Stage
 from tui.session.events import SessionEvents
 
 VM = "web1"

@@ -10,10 +10,10 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.model.reboot import Pause
-from backends.operations.core.proposal import Context
-from backends.operations.reboot import boot_id
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_rest
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.reboot import boot_id
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_rest
 from support.app_operator import Operator, at_the_app
 from support.app_scene import confirm, writes
 from support.operations.acts import rolling_reboot

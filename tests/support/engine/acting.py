@@ -13,13 +13,13 @@ from backends.journal.store import Journal
 from backends.model.cluster import Migration, VMState
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Progress
-from backends.operations.move.clear import propose_clear
-from backends.operations.move.proposal import propose_move
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Progress
 from backends.operations.resume import resume
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.move.clear import propose_clear
+from backends.operations.workflows.move.proposal import propose_move
+from backends.operations.workflows.rescue import propose_rescue
 from lab import Lab
 from lab.reset import ADD
 from support.waiting import PATIENCE_S, until

@@ -22,8 +22,8 @@ from backends.backend import CommandResult
 from backends.clusters.live.writer import LiveWriter
 from backends.journal.store import Journal
 from backends.model.plan import Command
-from backends.operations import fence_test
-from backends.operations.reboot import boot_id
+from backends.operations.workflows import fence_test
+from backends.operations.workflows.reboot import boot_id
 from lab import Lab
 from support.paths import ROOT
 from tui import cli

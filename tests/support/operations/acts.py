@@ -14,25 +14,30 @@ from backends.journal.store import Journal
 from backends.model.change import Change
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
-from backends.operations.change.proposal import propose_change
-from backends.operations.core.completion import advise
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import ProgressCallback
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.fence_test import propose_fence_test
-from backends.operations.fixes.proposal import propose_fixes
-from backends.operations.fixes.rules import VmFix
-from backends.operations.move.clear import propose_clear
-from backends.operations.move.proposal import MoveOptions, MoveProposal, moves_of, propose_move
-from backends.operations.move.queue import MoveQueue
-from backends.operations.reboot.proposal import propose_end, propose_reboot, propose_rest
-from backends.operations.reboot.rules import RollingRebootPlan
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.execution import run_proposal, safe_path
+from backends.operations.planning.completion import advise
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import ProgressCallback
 from backends.operations.resume import describe, find_interrupted, resume
-from backends.operations.runner import run_proposal, safe_path
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.fixes.catalog import VmFix
+from backends.operations.workflows.fixes.proposal import propose_fixes
+from backends.operations.workflows.move.clear import propose_clear
+from backends.operations.workflows.move.proposal import (
+    MoveOptions,
+    MoveProposal,
+    moves_of,
+    propose_move,
+)
+from backends.operations.workflows.move.queue import MoveQueue
+from backends.operations.workflows.reboot.proposal import propose_end, propose_reboot, propose_rest
+from backends.operations.workflows.reboot.schedule import RollingRebootPlan
+from backends.operations.workflows.rescue import propose_rescue
+from backends.operations.workflows.unstandby import propose_unstandby
 
 UNPROTECTED = MigrationPolicy(protect=False)
 

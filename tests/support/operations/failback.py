@@ -1,7 +1,7 @@
 """Plans a failback as both front ends do."""
 
-from backends.operations.failback import find_returns, propose_return
-from backends.operations.former_vms import find_former_vms
+from backends.operations.workflows.failback import find_returns, propose_return
+from backends.operations.workflows.former_vms import find_former_vms
 
 
 async def propose_failback(context, node):

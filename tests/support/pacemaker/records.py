@@ -6,8 +6,8 @@ from lxml import etree
 
 from backends.model import commands
 from backends.model.plan import Command
-from backends.operations.core.marks import new_owner
-from backends.operations.core.safeguards import list_releases
+from backends.operations.checks.safeguards import list_releases
+from backends.operations.sending.marks import new_owner
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.parser import parse_cib

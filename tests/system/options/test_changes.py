@@ -11,9 +11,9 @@ from backends.analysis.stops import stopped_guests
 from backends.model import commands as build_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
-from backends.operations.core.simulation import predict_side_effects
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.pacemaker.cib.edits import apply_commands
 from support.options.clusters import Options, cluster
 from support.options.comparison import question, vms_of

@@ -14,11 +14,11 @@ from backends.history.why.placement import explain_placement
 from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.plan import Command, VerdictKind
-from backends.operations.core.safeguards import Safeguards
-from backends.operations.core.writes import list_writes
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.rescue.run import plan_rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.checks.safeguards import Safeguards
+from backends.operations.planning.commands import list_writes
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.run import plan_rescue
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.dates import Clock
 from support.incidents.saved_incident import Kept

@@ -18,14 +18,21 @@ from backends.model.errors import Refused
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.operations.change.plan import MOST_HOLDS, PredictedChange, predict_change
-from backends.operations.change.rules import plan_change
-from backends.operations.core.bystanders import warn_of_stopped_storage
-from backends.operations.core.losses import find_losses
-from backends.operations.core.simulation import add_later_stops, predict_side_effects
-from backends.operations.evacuation.latecomers import find_latecomers, require_safe_departure
-from backends.operations.rescue.run import plan_rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.checks.bystanders import warn_of_stopped_storage
+from backends.operations.checks.losses import find_losses
+from backends.operations.checks.side_effects import add_later_stops, predict_side_effects
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.run import plan_rescue
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.prediction import (
+    MOST_HOLDS,
+    PredictedChange,
+    predict_change,
+)
+from backends.operations.workflows.evacuation.latecomers import (
+    find_latecomers,
+    require_safe_departure,
+)
 from support.options.recorded_cluster import RecordedCluster, Tools
 from support.options.scheduled import settled
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm

@@ -13,8 +13,8 @@ import pytest
 
 from backends.model import commands
 from backends.model.plan import Command
-from backends.operations.core.marks import new_owner
-from backends.operations.core.safeguards import list_releases
+from backends.operations.checks.safeguards import list_releases
+from backends.operations.sending.marks import new_owner
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.parser import parse_cib
 from support.pacemaker.records import CIB, after, begin_move, end_move, meaning

@@ -12,7 +12,7 @@ from lxml import etree
 
 from backends.model import commands as build_commands
 from backends.model.plan import Command
-from backends.operations.core.marks import new_owner
+from backends.operations.sending.marks import new_owner
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.parser import parse_cib

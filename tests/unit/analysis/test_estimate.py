@@ -28,7 +28,7 @@ from backends.model.migration import (
 )
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
-from backends.operations.core.measurements import estimate_migrations
+from backends.operations.checks.measurements import estimate_migrations
 from tui.cli.config import Options, resolve
 
 GiB = 1 << 30

@@ -9,7 +9,11 @@ from backends.analysis.moves.verdict import assess_move, refusal
 from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
 from backends.model.replace import replace
-from backends.operations.evacuation.rules import EvacuationWay, Outcome, make_evacuation_plan
+from backends.operations.workflows.evacuation.fates import (
+    EvacuationWay,
+    Outcome,
+    make_evacuation_plan,
+)
 from support.core.clusters import NODES, make_cluster, vm
 
 GUEST = Node("inside", "inside", NodeState.ONLINE, NodeKind.GUEST)

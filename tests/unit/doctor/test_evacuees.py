@@ -9,8 +9,13 @@ from backends.model.cluster import Cluster
 from backends.model.findings import Finding, MigrationPath, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
-from backends.operations.evacuation.plan import adjust_evacuation, plan_evacuation
-from backends.operations.evacuation.rules import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.fates import (
+    EvacuatedVM,
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+)
+from backends.operations.workflows.evacuation.prediction import adjust_evacuation, plan_evacuation
 from support.doctor.cases import vm
 from support.faulty_cluster import Faulty
 from support.virtual_clock import virtually

@@ -20,7 +20,7 @@ from backends.model.findings import Code, Finding, ProbeResult, Report, State, T
 from backends.model.impact import MIGRATION_FAILS
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.fixes.fitting import _find_obstacle
+from backends.operations.workflows.fixes.shortcomings import _find_obstacle
 from support.doctor.cases import make, resource, vm
 from support.storage.cases import answer, block, disk, domain, place, places
 from support.storage.replicas import BELOW, DISK

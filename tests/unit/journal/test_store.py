@@ -27,7 +27,7 @@ from backends.model.errors import BadConfiguration
 from backends.model.loss import Loss, LossKind
 from backends.model.reboot import RollingReboot
 from backends.model.vm_settings import BlockedOperation
-from backends.operations.fixes.rules import When
+from backends.operations.workflows.fixes.catalog import When
 
 INTENT = MoveIntent(
     cluster="lab",

@@ -6,8 +6,8 @@ from backends.model.cluster import NodeState
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
-from backends.operations.reboot.readiness import require_no_departure
-from backends.operations.reboot.rules import why_not_now, why_reboots_harm
+from backends.operations.workflows.reboot.readiness import require_no_departure
+from backends.operations.workflows.reboot.schedule import why_not_now, why_reboots_harm
 from support.core.clusters import make_cluster
 
 NAMES = ("alpha", "bravo", "charlie", "delta", "echo")

@@ -13,9 +13,14 @@ from backends.domain.model import Domain
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import Refused
-from backends.operations.adoption.resource import Wishes, choose_names, draft_resource, list_needs
-from backends.operations.adoption.utilization import derive_utilization
-from backends.operations.fixes.habits import list_peers
+from backends.operations.workflows.adoption.resource import (
+    Wishes,
+    choose_names,
+    draft_resource,
+    list_needs,
+)
+from backends.operations.workflows.adoption.utilization import derive_utilization
+from backends.operations.workflows.fixes.habits import list_peers
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib.edits import edited, effective_commands
 from backends.pacemaker.cib.references import plan_removal

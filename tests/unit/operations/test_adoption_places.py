@@ -18,11 +18,11 @@ from backends.model.impact import (
 from backends.model.loss import Loss, LossKind
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.operations.adoption.places import find_home, list_unfit
-from backends.operations.adoption.resource import Draft, Wishes
-from backends.operations.adoption.state import has_doubts
-from backends.operations.adoption.survey import Presence
-from backends.operations.fixes.fitting import Fitting
+from backends.operations.workflows.adoption.places import find_home, list_unfit
+from backends.operations.workflows.adoption.resource import Draft, Wishes
+from backends.operations.workflows.adoption.state import has_doubts
+from backends.operations.workflows.adoption.survey import Presence
+from backends.operations.workflows.fixes.shortcomings import Fitting
 from support.operations.states import HEALTHY, STANDBY, with_node, with_vm
 
 DRAFT = Draft("wiki", "wiki", "/vm/wiki.xml", (), Wishes())

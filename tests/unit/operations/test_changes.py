@@ -8,10 +8,10 @@ from backends.model.cluster import Failure, Operation, VMState
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.vm_settings import VMSettings
-from backends.operations.change.proofs import is_reached
-from backends.operations.change.repeats import AlreadySo
-from backends.operations.change.rules import plan_change
-from backends.operations.fixes.rules import VmFix, guests_stopped
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proofs import is_reached
+from backends.operations.workflows.change.repeats import AlreadySo
+from backends.operations.workflows.fixes.catalog import VmFix, guests_stopped
 from support.operations.states import (
     BLOCKED,
     FAILED_COPY,

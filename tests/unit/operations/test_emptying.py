@@ -17,15 +17,15 @@ from backends.model.impact import CANNOT_RUN, Effect, Impact, Start
 from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, VerdictKind
 from backends.model.replace import replace
-from backends.operations.evacuation.plan import adjust_evacuation, objection
-from backends.operations.evacuation.rules import (
+from backends.operations.workflows.evacuation.fates import (
     EvacuationWay,
     Outcome,
     make_evacuation_plan,
     on_node,
 )
-from backends.operations.evacuation.steps import has_move_constraint
-from backends.operations.reboot.rules import voters, why_not_now
+from backends.operations.workflows.evacuation.prediction import adjust_evacuation, objection
+from backends.operations.workflows.evacuation.standby import has_move_constraint
+from backends.operations.workflows.reboot.schedule import voters, why_not_now
 from support.operations.states import (
     BLOCKED,
     HEALTHY,

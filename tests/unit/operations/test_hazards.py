@@ -15,7 +15,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.replace import replace
-from backends.operations.rescue.hazards import StandingTransitions, UntrackedCopies
+from backends.operations.supervising.hazards import StandingTransitions, UntrackedCopies
 from support.core.clusters import NODES, make_cluster, vm
 
 PENDING = Operation("alpha", "migrate_to", -1, 193, -1, 5.0, source="alpha", target="bravo")

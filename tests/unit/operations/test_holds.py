@@ -10,15 +10,15 @@ from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.vm_settings import VMSettings
-from backends.operations.core.release import Evidence, Go, Guard, Release, judge_release
-from backends.operations.core.safeguards import (
+from backends.operations.checks.hold_release import Evidence, Go, Guard, Release, judge_release
+from backends.operations.checks.safeguards import (
     Safeguard,
     Safeguards,
     drop_needed,
     list_holds,
     list_releases,
 )
-from backends.operations.rescue.holds import find_holds
+from backends.operations.supervising.rescue.holds import find_holds
 from support.operations.states import (
     BLOCKED,
     HEALTHY,

@@ -9,9 +9,9 @@ import pytest
 from backends.model import commands
 from backends.model.cluster import NodeState, Operation
 from backends.model.replace import replace
-from backends.operations.core.run import Run
-from backends.operations.rescue import location
-from backends.operations.rescue.location import probe_commands
+from backends.operations.sending.run import Run
+from backends.operations.supervising.rescue import location
+from backends.operations.supervising.rescue.location import probe_commands
 from support.core.clusters import NODES, make_cluster, vm
 
 STARTED = Operation("alpha", "start", 3, 0, 0, 1.0)

@@ -8,10 +8,10 @@ from backends.model.cluster import Migration, NodeState, Phase, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.core.outcome import Setback, conclude, note_setbacks
-from backends.operations.core.release import Evidence, Go, Guard, Release, judge_release
-from backends.operations.core.safeguards import Safeguard
-from backends.operations.rescue.policy import Copy, Situation, Step, next_step
+from backends.operations.checks.hold_release import Evidence, Go, Guard, Release, judge_release
+from backends.operations.checks.safeguards import Safeguard
+from backends.operations.outcome import Setback, conclude, note_setbacks
+from backends.operations.supervising.policy import Copy, Situation, Step, next_step
 from support.core.clusters import make_cluster, vm
 
 COPY, PROTECTED = Copy("alpha", 300), Safeguard("web1", 500, protect=True)

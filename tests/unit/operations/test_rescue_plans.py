@@ -6,10 +6,10 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import Constraint, ConstraintKind, Phase
 from backends.model.record import TURN, Life, Setting
-from backends.operations.core.safeguards import Safeguard
-from backends.operations.rescue.policy import Copy, Situation, Step, next_step
-from backends.operations.rescue.run import effective_mode, make_intent
-from backends.operations.rescue.steps import RescueMode, list_removable
+from backends.operations.checks.safeguards import Safeguard
+from backends.operations.supervising.policy import Copy, Situation, Step, next_step
+from backends.operations.supervising.rescue.ending import RescueMode, list_removable
+from backends.operations.supervising.rescue.run import effective_mode, make_intent
 from support.operations.states import (
     HEALTHY,
     PROTECTED,

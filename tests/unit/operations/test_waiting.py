@@ -6,12 +6,12 @@ from backends.model import commands
 from backends.model.cluster import Fencing, Operation, Phase, VMState
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.operations.core.steps import has_no_migration, is_busy, is_calm, list_stuck_migrations
-from backends.operations.core.waiter import expects_migration
-from backends.operations.move.delays import find_restart
-from backends.operations.rescue.location import skip_due_stops
-from backends.operations.rescue.replicas import is_disconnected_anyway
-from backends.operations.rescue.steps import is_stable
+from backends.operations.sending.waiter import expects_migration
+from backends.operations.states import has_no_migration, is_busy, is_calm, list_stuck_migrations
+from backends.operations.supervising.replicas import is_disconnected_anyway
+from backends.operations.supervising.rescue.ending import is_stable
+from backends.operations.supervising.rescue.location import skip_due_stops
+from backends.operations.workflows.move.delays import find_restart
 from support.operations.states import (
     BLOCKED,
     HEALTHY,

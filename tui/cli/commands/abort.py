@@ -11,15 +11,15 @@ from backends.guest import identify_vm
 from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.replace import replace
-from backends.operations.core.steps import require_vm
-from backends.operations.move.clear import find_abandoned, propose_clear
-from backends.operations.rescue.proposal import (
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.workflows.move.clear import find_abandoned, propose_clear
+from backends.operations.workflows.rescue import (
     Rescue,
     abort_or_recover,
     propose_rescue,
     why_no_rescue,
 )
-from backends.operations.rescue.steps import RescueMode
 from tui.cli.completion import names_of
 from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command

@@ -11,9 +11,9 @@ import click
 from backends.doctor.uris import TRANSPORTS
 from backends.model.names import find_vm
 from backends.model.replace import replace
-from backends.operations.adoption.proposal import propose_adoption
-from backends.operations.adoption.resource import Wishes
-from backends.operations.fixes.habits import TIMEOUTS
+from backends.operations.workflows.adoption.proposal import propose_adoption
+from backends.operations.workflows.adoption.resource import Wishes
+from backends.operations.workflows.fixes.habits import TIMEOUTS
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command

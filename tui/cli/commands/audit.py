@@ -16,7 +16,7 @@ from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
 from backends.model.text import all_of, any_of, moment_text, some_of
-from backends.operations.fence_test import last_fencings
+from backends.operations.workflows.fence_test import last_fencings
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.formats.audit import audit_document

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from backends.analysis.moves.imbalance import NoBalance
-from backends.operations.move.balance import propose_balance
+from backends.operations.workflows.move.balance import propose_balance
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options

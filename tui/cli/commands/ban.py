@@ -6,7 +6,7 @@ import click
 
 from backends.model.change import ChangeKind
 from backends.model.durations import duration_s
-from backends.operations.change.rules import plan_change
+from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.change import resource_id, run_change, takes_consent

@@ -11,7 +11,7 @@ from backends.guest import identify_vm
 from backends.model.errors import WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.text import some_of
-from backends.operations.move.clear import (
+from backends.operations.workflows.move.clear import (
     find_abandoned,
     propose_clear,
     propose_clears,

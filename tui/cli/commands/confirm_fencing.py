@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from backends.model.change import ChangeKind
-from backends.operations.change.rules import plan_change
+from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.change import run_change, takes_consent

@@ -10,18 +10,18 @@ from backends.backend import Backend
 from backends.model.cluster import NodeState
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.operations.core.proposal import AnyProposal
-from backends.operations.core.steps import require_node
-from backends.operations.evacuation.abandoned import find_left_behind, propose_revert
-from backends.operations.evacuation.plan import wait_until_plannable
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import (
+from backends.operations.planning.proposal import AnyProposal
+from backends.operations.states import require_node
+from backends.operations.workflows.evacuation.abandoned import find_left_behind, propose_revert
+from backends.operations.workflows.evacuation.fates import (
     EvacuationPlan,
     EvacuationWay,
     describe_leftovers,
     on_node,
 )
-from backends.operations.evacuation.steps import describe_kept
+from backends.operations.workflows.evacuation.prediction import wait_until_plannable
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.evacuation.standby import describe_kept
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import action_document
 from tui.cli.formats.proposal import actions_document, eta_document

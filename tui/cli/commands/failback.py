@@ -11,9 +11,13 @@ from backends.analysis.states import node_state_text
 from backends.model.cluster import NodeState
 from backends.model.errors import Refused
 from backends.model.text import some_of
-from backends.operations.core.steps import require_node
-from backends.operations.failback import NothingReturns, propose_return
-from backends.operations.former_vms import find_former_vms, list_pending, wait_for_failover
+from backends.operations.states import require_node
+from backends.operations.workflows.failback import NothingReturns, propose_return
+from backends.operations.workflows.former_vms import (
+    find_former_vms,
+    list_pending,
+    wait_for_failover,
+)
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command

@@ -6,8 +6,8 @@ from functools import partial
 
 import click
 
-from backends.operations.core.steps import require_node
-from backends.operations.fence_test import propose_fence_test
+from backends.operations.states import require_node
+from backends.operations.workflows.fence_test import propose_fence_test
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.output import say

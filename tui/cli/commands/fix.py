@@ -12,7 +12,11 @@ from backends.model.errors import WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.fixes.fit import NEEDS_NO_FIX, propose_fit, propose_fits
+from backends.operations.workflows.fixes.live_migration import (
+    NEEDS_NO_FIX,
+    propose_fit,
+    propose_fits,
+)
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.lists import VMS, invoke_with_list

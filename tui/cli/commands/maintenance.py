@@ -6,7 +6,7 @@ import click
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
-from backends.operations.change.rules import plan_change
+from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import lists_of_vms
 from tui.cli.options import Command
 from tui.cli.runner.change import run_change, takes_consent

@@ -12,13 +12,10 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Unknown
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.steps import (
-    Progress,
-    Stage,
-    require_node,
-)
-from backends.operations.move.in_place import InPlace, propose_in_place, rests_on
-from backends.operations.move.proposal import MoveOptions, propose_move
+from backends.operations.progress import Progress, Stage
+from backends.operations.states import require_node
+from backends.operations.workflows.move.in_place import InPlace, propose_in_place, rests_on
+from backends.operations.workflows.move.proposal import MoveOptions, propose_move
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document, move_document
 from tui.cli.options import Command

@@ -6,7 +6,7 @@ from functools import partial
 
 import click
 
-from backends.operations.move.proposal import MoveOptions
+from backends.operations.workflows.move.proposal import MoveOptions
 from tui.cli.commands.migrate import KEEP, PROTECT, move_vms
 from tui.cli.completion import lists_of_vms
 from tui.cli.context import takes_session

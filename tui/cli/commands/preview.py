@@ -7,8 +7,8 @@ import click
 from backends.guest import name_at
 from backends.journal.store import Journal
 from backends.model.names import find_vm
-from backends.operations.core.proposal import Context
-from backends.operations.move.proposal import MoveProposal, propose_move
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.move.proposal import MoveProposal, propose_move
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode

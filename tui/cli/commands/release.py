@@ -9,7 +9,7 @@ import click
 from backends.guest import name_at
 from backends.journal.intents import ReleaseIntent
 from backends.model.names import find_vm
-from backends.operations.adoption.release import propose_release
+from backends.operations.workflows.adoption.release import propose_release
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command

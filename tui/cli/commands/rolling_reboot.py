@@ -17,20 +17,25 @@ from backends.model.lists import VMList
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.core.proposal import Context, Level, Remark
-from backends.operations.core.steps import Progress
-from backends.operations.reboot.outdated import outdated as outdated_nodes
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import GIVE_UP, GO_ON, find_left_off, unfinished_reboot
-from backends.operations.reboot.proposal import (
+from backends.operations.planning.proposal import Context, Level, Remark
+from backends.operations.progress import Progress
+from backends.operations.workflows.reboot.journal import (
+    GIVE_UP,
+    GO_ON,
+    find_left_off,
+    unfinished_reboot,
+)
+from backends.operations.workflows.reboot.outdated import outdated as outdated_nodes
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import (
     RebootProposal,
     lock_reboot,
     propose_end,
     propose_reboot,
     propose_rest,
 )
-from backends.operations.reboot.readiness import Examination, find_problems
-from backends.operations.reboot.rules import RollingRebootPlan
+from backends.operations.workflows.reboot.readiness import Examination, find_problems
+from backends.operations.workflows.reboot.schedule import RollingRebootPlan
 from tui.cli.completion import lists_of_vms, names_of
 from tui.cli.context import takes_session
 from tui.cli.formats.proposal import eta_document

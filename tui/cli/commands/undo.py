@@ -11,14 +11,14 @@ from backends.journal.store import Journal
 from backends.model.effects import meta_changed_by
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.text import all_of, moment_text
-from backends.operations.core.spec import PastAction
-from backends.operations.move.proposal import MoveProposal, moves_of
+from backends.operations.planning.spec import PastAction
 from backends.operations.undo import (
     MOST,
     past_actions,
     propose_undo,
     rest_of_undo,
 )
+from backends.operations.workflows.move.proposal import MoveProposal, moves_of
 from tui.cli.context import run
 from tui.cli.formats.cluster import SCHEMA, command_document
 from tui.cli.formats.proposal import actions_document

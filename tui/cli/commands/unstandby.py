@@ -9,11 +9,11 @@ import click
 
 from backends.model.errors import VmferryError
 from backends.model.text import some_of
-from backends.operations.core.proposal import Proposal
-from backends.operations.core.steps import require_node
-from backends.operations.failback import find_returns
-from backends.operations.former_vms import FormerVMs
-from backends.operations.unstandby import propose_unstandby
+from backends.operations.planning.proposal import Proposal
+from backends.operations.states import require_node
+from backends.operations.workflows.failback import find_returns
+from backends.operations.workflows.former_vms import FormerVMs
+from backends.operations.workflows.unstandby import propose_unstandby
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command as CliCommand

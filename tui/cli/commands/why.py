@@ -41,7 +41,7 @@ from backends.model.findings import Report
 from backends.model.names import resolve, vm_names
 from backends.model.text import moment_text, with_reason
 from backends.model.timeline import Entry
-from backends.operations.rescue.explanation import with_own_abort
+from backends.operations.supervising.rescue.own_abort import with_own_abort
 from tui.cli.commands.since import TONE, print_event, print_missing_records
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts

@@ -19,8 +19,8 @@ from backends.model.effects import is_patch
 from backends.model.overview import Overview
 from backends.model.plan import Command, VerdictKind
 from backends.model.text import some_of
-from backends.operations.core.proposal import AnyProposal, Level, Remark
-from backends.operations.move.proposal import MoveProposal, plan_of
+from backends.operations.planning.proposal import AnyProposal, Level, Remark
+from backends.operations.workflows.move.proposal import MoveProposal, plan_of
 from tui.cli.formats.cluster import (
     action_document,
     command_document,

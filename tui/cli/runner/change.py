@@ -15,13 +15,13 @@ from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.names import find_vm
 from backends.model.text import some_of
-from backends.operations.change.batch import propose_changes
-from backends.operations.change.proposal import propose_change
-from backends.operations.change.repeats import AlreadySo
-from backends.operations.change.rules import plan_change
-from backends.operations.change.vms import why_start_is_futile
-from backends.operations.core.proposal import Proposal
-from backends.operations.core.series import why_nothing_is_left
+from backends.operations.planning.proposal import Proposal
+from backends.operations.planning.series import why_nothing_is_left
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
+from backends.operations.workflows.change.repeats import AlreadySo
+from backends.operations.workflows.change.vms import why_start_is_futile
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.lists import VMS, invoke_with_list

@@ -10,7 +10,7 @@ from backends.backend import Backend
 from backends.model.checklist import Status, count_done
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import Checklist, advance, close, is_notice, observe
-from backends.operations.core.steps import Progress, Stage
+from backends.operations.progress import Progress, Stage
 from tui.cli.formats.checklist import format_closed, format_items, format_running
 from tui.cli.output import Cell, Tone
 from tui.cli.runner.region import Region

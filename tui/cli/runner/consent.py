@@ -10,8 +10,8 @@ import click
 
 from backends.model.errors import Refused
 from backends.model.text import some_of
-from backends.operations.core.proposal import LOSE, OVERFILL, UNCHECKED, AnyProposal
-from backends.operations.runner import require_possible
+from backends.operations.execution import require_possible
+from backends.operations.planning.proposal import LOSE, OVERFILL, UNCHECKED, AnyProposal
 from tui.cli.formats.proposal import show_proposal
 from tui.cli.output import literal
 from tui.cli.runner.options import ChangeOptions

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from backends.model.cluster import Phase
 from backends.model.errors import VmferryError
 from backends.operations.checklist.tracking import open_checklist
-from backends.operations.core.proposal import AnyProposal
-from backends.operations.core.steps import Progress, RunWorkflow, Stage
+from backends.operations.planning.proposal import AnyProposal
+from backends.operations.progress import Progress, RunWorkflow, Stage
 from tui.cli.formats.cluster import SCHEMA, migration_document, result_document
 from tui.cli.formats.migration import draw_bar, progress_words
 from tui.cli.output import STDERR, STDOUT, Cell, emit, say

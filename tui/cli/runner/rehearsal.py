@@ -7,10 +7,14 @@ from collections.abc import Iterator
 from backends.model.errors import NotPermitted, Refused
 from backends.model.replace import replace
 from backends.model.text import with_reason
-from backends.operations.core.proposal import Level, Remark
-from backends.operations.power.course import ShutdownPlan
-from backends.operations.power.reach import Kind, Obstacle
-from backends.operations.power.shutdown import ShutdownProposal, add_obstacles, list_losses
+from backends.operations.planning.proposal import Level, Remark
+from backends.operations.workflows.power.course import ShutdownPlan
+from backends.operations.workflows.power.reach import Kind, Obstacle
+from backends.operations.workflows.power.shutdown import (
+    ShutdownProposal,
+    add_obstacles,
+    list_losses,
+)
 from tui.cli.formats.proposal import actions_document
 from tui.cli.runner.options import ChangeOptions
 

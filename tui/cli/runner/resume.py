@@ -10,8 +10,8 @@ from backends.journal.intents import MoveIntent, RescueIntent, SupervisionIntent
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.operations.fixes.deferred import waiting
 from backends.operations.resume import describe, find_interrupted, resume
+from backends.operations.workflows.fixes.deferred import waiting
 from tui.cli.runner.consent import ask, can_ask
 from tui.cli.runner.progress import ProgressPrinter
 

@@ -20,9 +20,9 @@ from backends.model.errors import (
     is_denial,
 )
 from backends.model.replace import replace
-from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow
-from backends.operations.runner import require_possible, run_proposal
+from backends.operations.execution import require_possible, run_proposal
+from backends.operations.planning.proposal import AnyProposal, Context
+from backends.operations.progress import Progress, ProgressCallback, RunWorkflow
 from tui.cli.config import Target
 from tui.cli.context import run
 from tui.cli.formats.proposal import proposal_document, show_proposal

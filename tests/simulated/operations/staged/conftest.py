@@ -2,7 +2,7 @@
 
 import pytest
 
-from backends.operations.core.proposal import Context
+from backends.operations.planning.proposal import Context
 from support.operations.scene import living
 from support.operations.staged import StagedCluster
 

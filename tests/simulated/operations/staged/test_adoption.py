@@ -11,11 +11,11 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.adoption.agent import AGENT
-from backends.operations.adoption.proposal import propose_adoption
-from backends.operations.adoption.release import propose_release
-from backends.operations.adoption.resource import Wishes
-from backends.operations.core.guests import DOMAINS
+from backends.operations.checks.census import DOMAINS
+from backends.operations.workflows.adoption.agent import AGENT
+from backends.operations.workflows.adoption.proposal import propose_adoption
+from backends.operations.workflows.adoption.release import propose_release
+from backends.operations.workflows.adoption.resource import Wishes
 from support.operations.states import (
     MIGRATE,
     STOP,

@@ -12,10 +12,10 @@ from backends.model.impact import MIGRATION_FAILS
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.scene import living, place
 from support.operations.staged import StagedCluster
 from support.operations.states import (

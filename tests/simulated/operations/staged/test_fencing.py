@@ -9,8 +9,8 @@ from backends.model.cluster import UnmanagedDomain
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER
 from backends.model.replace import replace
-from backends.operations.fence_test import propose_fence_test
-from backends.operations.reboot.boot_id import BOOT_ID
+from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.reboot.boot_id import BOOT_ID
 from support.operations.scene import typed
 from support.operations.states import with_node, with_vm
 from support.pacemaker.cibs import nvpairs

@@ -7,10 +7,10 @@ from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Code, Finding, Fix, ProbeResult, Report, State, Topic
 from backends.model.impact import DATA_UNKNOWN, HARMLESS, MIGRATION_FAILS, Effect, Impact
 from backends.model.replace import replace
-from backends.operations.core.definitions import LIVE
-from backends.operations.fixes import fitting
-from backends.operations.fixes.definition import plan_update
-from backends.operations.fixes.fit import propose_fit
+from backends.operations.checks.definitions import LIVE
+from backends.operations.workflows.fixes import shortcomings as fitting
+from backends.operations.workflows.fixes.definition import plan_update
+from backends.operations.workflows.fixes.live_migration import propose_fit
 from support.operations.states import HEALTHY, migrating, record, with_records
 from support.workflow_helpers import confirm_and_run, found
 

@@ -12,12 +12,12 @@ from backends.model.impact import MIGRATION_FAILS
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
-from backends.operations.core.steps import Stage
-from backends.operations.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
-from backends.operations.reboot.failback import ReturnOfVMs
-from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.proposal import propose_reboot, propose_rest
-from backends.operations.reboot.readiness import (
+from backends.operations.progress import Stage
+from backends.operations.workflows.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
+from backends.operations.workflows.reboot.failback import ReturnOfVMs
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
+from backends.operations.workflows.reboot.readiness import (
     PASSED_WITHIN_S,
     examine_after_resync,
     require_no_departure,

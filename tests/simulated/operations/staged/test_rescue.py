@@ -14,13 +14,13 @@ from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
-from backends.operations.core.release import Go, Keep, Release, examine_release
-from backends.operations.move.clear import propose_clear
-from backends.operations.rescue.hazards import EndangeredCopies
-from backends.operations.rescue.proposal import propose_rescue
-from backends.operations.rescue.recovery import is_protected
-from backends.operations.rescue.run import objection
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.checks.hold_release import Go, Keep, Release, examine_release
+from backends.operations.supervising.hazards import EndangeredCopies
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.recovery import is_protected
+from backends.operations.supervising.rescue.run import objection
+from backends.operations.workflows.move.clear import propose_clear
+from backends.operations.workflows.rescue import propose_rescue
 from support.operations.acts import move, rescue
 from support.operations.scene import left_behind, place, typed
 from support.operations.states import (

@@ -12,9 +12,9 @@ from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
-from backends.operations.core.copies import rule_out_copies
-from backends.operations.core.guests import DOMAINS, PROCESSES, list_guests
-from backends.operations.rescue.absence import has_died, nodes_in_doubt
+from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
+from backends.operations.checks.second_instances import rule_out_copies
+from backends.operations.supervising.rescue.absence import has_died, nodes_in_doubt
 from support.operations.states import HEALTHY, OFFLINE, START, STOPPED, with_node, with_vm
 from support.workflow_helpers import found
 

@@ -20,13 +20,13 @@ from backends.model.findings import NO_ANSWER, Facts, ProbeResult
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
 from backends.model.update import start_update
-from backends.operations.core.guests import DOMAINS, PROCESSES
-from backends.operations.core.proposal import Consent
-from backends.operations.power.obstacles import DLM, survey_nodes
-from backends.operations.power.options import Depth, ShutdownOptions
-from backends.operations.power.shutdown import propose_shutdown
-from backends.operations.reboot.boot_id import BOOT_ID
-from backends.operations.runner import run_proposal
+from backends.operations.checks.census import DOMAINS, PROCESSES
+from backends.operations.execution import run_proposal
+from backends.operations.planning.proposal import Consent
+from backends.operations.workflows.power.obstacles import DLM, survey_nodes
+from backends.operations.workflows.power.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown import propose_shutdown
+from backends.operations.workflows.reboot.boot_id import BOOT_ID
 from support.operations.states import (
     MIGRATE,
     OFFLINE,

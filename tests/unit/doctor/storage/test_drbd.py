@@ -26,9 +26,9 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Finding, State
 from backends.model.impact import Effect
 from backends.model.plan import VerdictKind
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.acts import confirm, planned_move
 from support.storage.cases import Outputs, answer, bad, context, disk, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split

@@ -1,0 +1,146 @@
+"""Finds the resources that must be in maintenance while another one migrates, or has no history.
+
+What is ordered after a blocked VM is stopped.
+
+Until it is probed again, a resource counts as stopped. In maintenance it is assigned to no
+node, and what must run with it or after it is stopped without waiting for the probe
+(`pcmk__primitive_assign` of 2.1.5 and 3.0.0). Others move into the room that it seems to leave.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import product
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.stops import INTERRUPTING
+from backends.backend import Backend
+from backends.model.change import Hold
+from backends.model.cluster import LOST, Cluster
+from backends.model.plan import Action, ActionKind, Command, drop_pending
+from backends.model.resources import ResourceKind
+from backends.model.text import some_of
+from backends.operations.checks.side_effects import predict_lasting_effects, predict_side_effects
+from backends.pacemaker.cib.dependencies import read_dependencies
+from backends.pacemaker.cib.locations import members_of
+from backends.pacemaker.xml import parse
+
+_MOST_ROUNDS = 4
+"""Once a resource is held, the scheduler may move another one instead."""
+
+
+class Bystanders(Struct, frozen=True):
+    holds: tuple[Hold, ...]
+    actions: tuple[Action, ...]
+    """What Pacemaker does in spite of the holds."""
+    disturbed: bool
+    """Whether some of these actions are only due to a state in between."""
+
+
+async def find_bystanders(
+    backend: Backend,
+    resource: str,
+    commands_with: Callable[[Sequence[Hold]], Sequence[Command]],
+    *,
+    most: int | None = None,
+    holds_migrations: bool = False,
+) -> Bystanders:
+    """Find the resources to hold while `resource` is probed, up to `most`. `commands_with` builds
+    the probe commands with given holds around them. `holds_migrations`: also hold VMs that would
+    begin to migrate, so that they can be checked first. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    holds: tuple[Hold, ...] = ()
+    actions = await predict_side_effects(backend, commands_with(holds))
+    lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
+    for _ in range(_MOST_ROUNDS):
+        due = (a.resource for a in actions if holds_migrations and a.kind is ActionKind.MIGRATE)
+        names = _disturbed(cluster, actions, lasting).union(due) - {resource}
+        needed = filter(None, (plan_hold(cluster, name) for name in sorted(names)))
+        more = tuple(dict.fromkeys((*holds, *needed)))
+        if more == holds or (most is not None and len(more) > most):
+            break
+        holds = more
+        actions = await predict_side_effects(backend, commands_with(holds))
+    return Bystanders(holds, actions, bool(_disturbed(cluster, actions, lasting)))
+
+
+def _disturbed(
+    cluster: Cluster, actions: Collection[Action], lasting: Iterable[Action]
+) -> set[str]:
+    """Return the resources with an action that the end state does not call for, and the VMs whose
+    migration would turn into a restart. Where a fence device runs does not matter."""
+    broken = (a for a in actions if a.kind in INTERRUPTING and cluster.migration(a.resource))
+    names = {a.primitive for a in (*drop_pending(actions, lasting), *broken) if not a.is_blocked}
+    return names - {each.id for each in cluster.resources if each.is_fence_device}
+
+
+def plan_hold(cluster: Cluster, name: str) -> Hold | None:
+    """Return the hold for a resource; `None` if no command can put it into maintenance mode."""
+    if (vm := cluster.vm(name)) is not None:
+        if vm.orphan or vm.maintenance or vm.settings.maintenance_in_the_way:
+            return None
+        migration = cluster.migration(name)
+        trip = (migration.source, migration.target) if migration else None
+        return Hold(name, vm.own_maintenance, trip)
+    resource = outer = cluster.resource(name)
+    while outer is not None:
+        if outer.kind in (ResourceKind.CLONE, ResourceKind.BUNDLE):
+            resource = outer
+        outer = cluster.resource(outer.parent or "")
+    if resource is None or resource.orphan or resource.maintenance:
+        return None
+    return Hold(resource.id, resource.own_maintenance)
+
+
+def is_active(cluster: Cluster, name: str) -> bool:
+    """Return whether the resource, or one of its members, runs on a node that is not lost."""
+    lost = {node.name for node in cluster.nodes if node.state in LOST}
+    if (vm := cluster.vm(name)) is not None:
+        return bool(vm.nodes) and lost.isdisjoint(vm.nodes)
+    members = (each for each in cluster.resources if name in (each.id, each.parent))
+    return any(
+        {*dict(each.roles)} - lost or (each.id != name and is_active(cluster, each.id))
+        for each in members
+    )
+
+
+async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    """Return for each VM the primitives that are ordered after it or colocated with it."""
+    return await run_in_thread(_read_dependents, await backend.configuration(), vms)
+
+
+async def warn_of_stopped_storage(
+    backend: Backend, actions: Sequence[Action], moved: Collection[str]
+) -> list[str]:
+    """Name the migrations whose source also stops a resource that the VM needs, as in a standby.
+    That stop does not wait for a blocked VM. `moved`: the VMs that leave in an earlier write."""
+    cluster = backend.cluster
+    migrations = [a for a in actions if a.kind is ActionKind.MIGRATE and a.resource not in moved]
+    stops = [a for a in actions if a.kind is ActionKind.STOP and cluster.vm(a.resource) is None]
+    if not migrations or not stops:
+        return []
+    dependents = await find_dependents(backend, [each.primitive for each in stops])
+    vms: dict[str, None] = {}
+    needed: dict[str, None] = {}
+    for migration, stop in product(migrations, stops):
+        if stop.source == migration.source and migration.resource in dependents[stop.primitive]:
+            vms[migration.resource] = needed[stop.primitive] = None
+    if not vms:
+        return []
+    return [
+        f"if a migration of {some_of([*vms])} fails, Pacemaker still stops {some_of([*needed])} "
+        "under the guest, which may kill it. A move of each VM beforehand avoids that"
+    ]
+
+
+def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    root = parse(cib, "cibadmin")
+    graph = read_dependencies(root, members_of(root))
+    dependents = defaultdict(list)
+    for name in sorted({*graph.orders, *graph.colocations}):
+        for needed in {*graph.ordered_after(name), *graph.colocated_with(name)} - {name}:
+            dependents[needed].append(name)
+    return {vm: tuple(dependents[vm]) for vm in vms}

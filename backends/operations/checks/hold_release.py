@@ -1,0 +1,222 @@
+"""Decide whether a hold may end. `judge_release` is the only place that has this policy."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.hosts import find_acting_nodes
+from backends.analysis.stops import (
+    stopped_guests,
+    why_fenced,
+    why_migration_fails,
+    why_start_fences,
+)
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.change import Hold
+from backends.model.cluster import LOST, Cluster, NodeState
+from backends.model.errors import Refused
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.checks.bystanders import is_active
+from backends.operations.checks.facts import find_moves, require_live, require_newest_data
+from backends.operations.checks.overlooked import why_overlooked
+from backends.operations.checks.protection import needs_block
+from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
+from backends.operations.states import is_calm
+
+
+class Guard(Struct, frozen=True):
+    """What a rescue knows of the VM that it hands back to Pacemaker."""
+
+    vm: str
+    source: str | None
+    last_node: str | None
+    """Where the guest has run last, if that is known."""
+    must_stay: bool
+    """Whether its migration was aborted, and must not begin again."""
+
+
+class Release(Struct, frozen=True):
+    """Holds that would end in one write, and what the operator has consented to."""
+
+    holds: Sequence[Hold]
+    stoppable: Collection[str] = ()
+    unchecked: Collection[str] = ()
+    """The VMs that may start or move without an answer about their data."""
+    guard: Guard | None = None
+    source: str | None = None
+    """The node that the VM for whose sake the holds were set is leaving."""
+    edits: Sequence[Command] = ()
+    """The other commands of the same write."""
+
+
+class Evidence(Struct, frozen=True):
+    actions: tuple[Action, ...]
+    """What Pacemaker would do because of the release."""
+    diverted: tuple[Action, ...] = ()
+    """The starts that are due anyway, but would then go to another node."""
+    move_fault: str | None = None
+    """Why the nodes object to a move among the actions."""
+    start_doubts: tuple[tuple[Action, str], ...] = ()
+    """The starts that may not find their newest data, each with the reason."""
+    overlooked: str | None = None
+    """Why the start of the guarded VM may be a second one."""
+
+
+class Go(Struct, frozen=True):
+    actions: tuple[Action, ...]
+
+
+class Keep(Struct, frozen=True):
+    why: str
+    """Continues "Pacemaker would"."""
+    may_pass: bool
+    """Whether waiting may help, since the cluster is still busy with a failure."""
+
+
+def judge_release(release: Release, cluster: Cluster, evidence: Evidence) -> Go | Keep:
+    """Decide whether the holds may end. docs/development/operations.md has the table."""
+    if (why := next(_list_objections(release, cluster, evidence), None)) is None:
+        return Go(evidence.actions)
+    is_down = not all(is_active(cluster, hold.resource) for hold in release.holds)
+    return Keep(why, may_pass=is_down or bool(cluster.stale) or not is_calm(cluster))
+
+
+def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> Iterator[str]:
+    guard, actions = release.guard, (*evidence.actions, *evidence.diverted)
+    probed = {r.resource for r in cluster.records if r.maintenance and r.cause == r.resource}
+    is_failover = guard is None and all(
+        hold.resource not in probed and prevents_failover(cluster, hold.resource, release.source)
+        for hold in release.holds
+    )
+    if guard and evidence.overlooked is not None:
+        yield f"start {guard.vm}, although {evidence.overlooked}"
+    yield from _list_unfenced(cluster, actions)
+    if guard and (vm := cluster.vm(guard.vm)) and vm.node is not None and not vm.is_disabled:
+        own = [action for action in actions if action.resource == vm.id]
+        if own and (guard.must_stay or any(each.kind is not ActionKind.MIGRATE for each in own)):
+            yield " and ".join(map(str, own))
+    stopped = [vm for vm in stopped_guests(cluster, actions) if not (guard and vm == guard.vm)]
+    if not is_failover:
+        for record in _list_needed(cluster, release.holds):
+            yield f"stop {record.resource}, since {record.cause} is blocked"
+        caused = {*stopped_guests(cluster, evidence.actions)} - {*release.stoppable}
+        if names := ", ".join(vm for vm in stopped if vm in caused):
+            yield f"stop {names}, which was not confirmed"
+    if why := why_fenced(cluster, stopped) or why_start_fences(cluster, actions):
+        yield f"act, although {why}"
+    for action in actions:
+        if why := why_migration_fails(cluster, action):
+            yield f"{action}, and {why}"
+    if evidence.move_fault is not None:
+        yield f"{find_moves(cluster, actions)[0]}, and {evidence.move_fault}"
+    for start, doubt in evidence.start_doubts:
+        if not (is_failover or (guard and _has_no_newer_data(cluster, guard, start))):
+            yield f"{start}, and {doubt}"
+
+
+def _list_unfenced(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
+    """Name the actions that would harm a held guest which has outlived Pacemaker on its node."""
+    for action in actions:
+        node, vm = cluster.node(action.resource), cluster.vm(action.resource)
+        if action.kind is ActionKind.FENCE and node is not None and not node.unclean:
+            yield f"fence {node.name}, where Pacemaker has stopped and guests may still run"
+        elif action.revives and vm is not None and {*vm.found_on} - {action.target}:
+            yield f"{action}, although its guest runs on {vm.found_on[0]}"
+
+
+def prevents_failover(cluster: Cluster, resource: str, source: str | None) -> bool:
+    """Return whether the hold of this resource keeps Pacemaker from recovering what went down with
+    a node: the resource itself, or the VM that was leaving `source`."""
+    lost = {node.name: node for node in cluster.nodes if node.state in LOST}
+    is_source_gone = source in lost and not lost[source].unclean
+    return is_source_gone or (bool(lost) and not is_active(cluster, resource))
+
+
+def _list_needed(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Record]:
+    """Yield the records of running dependents whose VM is blocked, and not being rescued."""
+    names = {hold.resource for hold in holds if is_active(cluster, hold.resource)}
+    for record in cluster.records:
+        cause = cluster.vm(record.cause) if record.resource in names else None
+        if cause and not cause.maintenance and needs_block(cluster, cause.id):
+            yield record
+
+
+def _has_no_newer_data(cluster: Cluster, guard: Guard, start: Action) -> bool:
+    """Return whether the guarded VM starts where it ran last, or has lost its source. A source
+    that is joining again may bring newer data. An unknown source may be any node."""
+    sources = [cluster.node(guard.source)] if guard.source else cluster.nodes
+    is_lost = any(n is None or n.state in (NodeState.UNCLEAN, NodeState.OFFLINE) for n in sources)
+    return start.resource == guard.vm and (is_lost or start.target == guard.last_node)
+
+
+def list_held(records: Iterable[Record]) -> list[Hold]:
+    """Return the holds among these records."""
+    return [Hold(each.resource, each.maintenance.before) for each in records if each.maintenance]
+
+
+async def examine_release(backend: Backend, release: Release) -> Go | Keep:
+    """Ask the scheduler, then the nodes, and judge. Raises what `Backend.simulate` raises."""
+    edits = [*(hold.end for hold in release.holds), *release.edits]
+    # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
+    disabled = (vm.id for vm in backend.cluster.vms if vm.is_disabled and vm.nodes)
+    enabling = [commands.set_meta(name, "target-role", "Started") for name in disabled]
+    actions = await _predict(backend, release, [*enabling, *edits])
+    evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
+    acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))
+    verdict = judge_release(release, await backend.wait_for_libvirt(acting), evidence)
+    guarded = backend.cluster.vm(release.guard.vm) if release.guard else None
+    # If only libvirt has found the guest, the nodes may show why. The operator has to fix that.
+    if isinstance(verdict, Go) or (guarded and guarded.found_on):
+        evidence = await _ask_nodes(backend, release, evidence)
+        verdict = judge_release(release, backend.cluster, evidence)
+    if enabling and isinstance(verdict, Go):
+        return Go(await _predict(backend, release, edits))
+    return verdict
+
+
+async def _predict(
+    backend: Backend, release: Release, edits: Sequence[Command]
+) -> tuple[Action, ...]:
+    """Return the side effects, and for a guarded VM also the actions that are due anyway."""
+    own: list[Action] = []
+    if release.guard is not None:
+        if not (predicted := await backend.simulate(edits)):
+            return ()
+        own = [action for action in predicted if action.resource == release.guard.vm]
+    effects = await predict_side_effects(backend, edits, at_once=True)
+    return tuple({action.what: action for action in (*own, *effects)}.values())
+
+
+async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> Evidence:
+    """Add what the nodes say of the moves and starts. A migration may be tried although it is
+    likely to fail, if the failure would only block the VM."""
+    cluster, actions = backend.cluster, (*evidence.actions, *evidence.diverted)
+    guarded = cluster.vm(release.guard.vm) if release.guard else None
+    if guarded and any(each.revives and each.resource == guarded.id for each in actions):
+        evidence = replace(evidence, overlooked=await why_overlooked(backend, guarded))
+    targets = {move.resource: move.target for move in find_moves(cluster, actions)}
+    live = {action.resource for action in actions if action.kind is ActionKind.MIGRATE}
+    tried = [vm.id for vm in cluster.vms if vm.blocks_on_failure or vm.id not in live]
+    try:
+        await require_live(
+            backend,
+            targets,
+            lambda _: None,
+            {*tried, *release.stoppable},
+            does_not_fit=targets,
+            unchecked=release.unchecked,
+        )
+    except Refused as error:
+        return replace(evidence, move_fault=error.what)
+    doubts = []
+    for action in (each for each in actions if each.resource not in release.unchecked):
+        try:
+            await require_newest_data(backend, [action])
+        except Refused as error:
+            doubts.append((action, error.what))
+    return replace(evidence, start_doubts=tuple(doubts))

@@ -1,0 +1,315 @@
+"""Finds out what guests lose if an operation stops, starts or moves them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.op_history import last_stopped_on
+from backends.analysis.pauses import may_have_arrived_paused, stays_paused
+from backends.backend import Backend
+from backends.doctor.advice import failures
+from backends.model.cluster import LOST, Cluster
+from backends.model.consent import AcceptedLoss
+from backends.model.errors import Refused, VmferryError
+from backends.model.findings import Code, Doubt, Finding, Report, State, StateLoss, Topic
+from backends.model.impact import HARMLESS, Effect, Start
+from backends.model.loss import Loss, LossKind
+from backends.model.plan import Action, ActionKind, Unchecked
+from backends.operations.checks.facts import find_moves
+from backends.operations.checks.unmounts import find_killed_domains
+from backends.operations.states import require_vm
+
+WITHIN_S = 10.0
+URGENT_WITHIN_S = 2.0
+_NO_REPORT = Report(())
+
+
+class GuestLoss(Struct, frozen=True):
+    """What a guest loses. `guest` is a VM, or a domain without a resource."""
+
+    guest: str
+    lost: Loss
+    why: str
+    when: str = ""
+    """Such as `at a failover`, if the operation itself does not cause the loss."""
+
+    @property
+    def accepted(self) -> AcceptedLoss:
+        """The consent that covers this loss."""
+        return AcceptedLoss(self.guest, self.lost)
+
+    @property
+    def what(self) -> str:
+        return f"{self.lost} {self.when}".rstrip()
+
+    @property
+    def summary(self) -> str:
+        return f"{self.guest} loses {self.what}"
+
+    def __str__(self) -> str:
+        return f"{self.summary}: {self.why}"
+
+
+class Losses(Struct, frozen=True):
+    known: tuple[GuestLoss, ...] = ()
+    not_checked: tuple[Unchecked, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """About devices that a start drops, and guests that may not start again where they stop."""
+    refusal: str | None = None
+    """Names the guests whose stop, or the start for which they stop, is sure to fail."""
+
+
+class _Trip(Struct, frozen=True):
+    """A guest that stops or has stopped on `source`. Without `targets` it stays down."""
+
+    vm: str
+    source: str
+    targets: tuple[str, ...]
+    migrates: bool = False
+    """Whether it stops only if its live migration fails."""
+
+
+async def find_losses(
+    backend: Backend,
+    stopped: Collection[str],
+    actions: Sequence[Action],
+    last: Report = _NO_REPORT,
+    within_s: float = WITHIN_S,
+    *,
+    returning: bool = False,
+    restarting: Collection[str] = (),
+) -> Losses:
+    """Ask the nodes what is lost by these actions, which stop the guests of `stopped`.
+
+    `last`: an earlier report. What it has found still counts where a node does not answer.
+    `returning`: whether the VMs that migrate come back later.
+    `restarting`: the VMs that a later write starts again on their nodes.
+    """
+    cluster, within_s = backend.cluster, backend.limit_s(within_s)
+    killed = await find_killed_domains(backend, actions)
+    trips = [*_list_stops(cluster, stopped, actions, restarting)]
+    stops = await _judge_stops(backend, trips, _find_unready(cluster, actions), last, within_s)
+    starts = await _judge_starts(backend, [*_list_starts(cluster, actions)], within_s)
+    unmanaged = (
+        GuestLoss(name, Loss(LossKind.KILLED), f"it has no resource, and {why}")
+        for name, why in killed.items()
+    )
+    by_moves = _judge_moves(cluster, actions, last, returning=returning)
+    known = {each.accepted: each for each in (*unmanaged, *by_moves, *stops.known, *starts.known)}
+    return Losses(
+        tuple(known.values()),
+        (*stops.not_checked, *starts.not_checked),
+        stops.warnings,
+        stops.refusal,
+    )
+
+
+def require_accepted(losses: Collection[GuestLoss], accepted: Collection[AcceptedLoss]) -> None:
+    """Raise `Refused` unless each loss is among the `accepted` ones."""
+    if missing := [str(each) for each in losses if each.accepted not in accepted]:
+        raise Refused(
+            f"a loss of state was not confirmed: {'; '.join(missing)}",
+            fix="see `vmferry doctor`, or confirm it in a new plan",
+        )
+
+
+def is_start_at_home(cluster: Cluster, action: Action) -> bool:
+    """Return whether a guest starts where it ran last, as far as the operation history knows."""
+    vm = cluster.vm(action.resource)
+    home = (vm.node or last_stopped_on(vm)) if vm else None
+    return action.kind is ActionKind.START and home in (None, action.target)
+
+
+def _list_stops(
+    cluster: Cluster,
+    stopped: Collection[str],
+    actions: Sequence[Action],
+    restarting: Collection[str],
+) -> Iterator[_Trip]:
+    """Yield the guests that stop. One that has already ended has nothing more to lose."""
+    for vm in filter(None, map(cluster.vm, stopped)):
+        if vm.node and _is_up(cluster, vm.node) and not vm.missing:
+            own = [each for each in actions if each.resource == vm.id and not each.is_blocked]
+            targets = tuple(dict.fromkeys(each.target for each in own if each.target))
+            if not targets and vm.id in restarting:
+                targets = (vm.node,)
+            migrates = {each.kind for each in own} == {ActionKind.MIGRATE}
+            yield _Trip(vm.id, vm.node, targets, migrates)
+
+
+def _find_unready(cluster: Cluster, actions: Sequence[Action]) -> set[str]:
+    """Return the nodes on which Pacemaker first starts what a guest may need, such as a mount."""
+    nodes = set()
+    for action in actions:
+        resource = cluster.resource(action.primitive)
+        if cluster.vm(action.resource) or (resource and resource.is_fence_device):
+            continue
+        if action.target:
+            nodes.add(action.target)
+        elif action.kind is ActionKind.PROMOTE and action.source:
+            nodes.add(action.source)
+    return nodes
+
+
+def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
+    """Yield the stopped guests that start. The stop that follows a failed start does not show where
+    a guest last ran. If that node is not known or is down, only the target is examined."""
+    failed = {each.resource for each in cluster.failures if each.task == "start"}
+    for action in actions:
+        vm = cluster.vm(action.resource)
+        if action.revives and action.target and vm and vm.node is None:
+            home = None if vm.id in failed else last_stopped_on(vm)
+            source = home if home and _is_up(cluster, home) else action.target
+            if _is_up(cluster, source):
+                yield _Trip(vm.id, source, (action.target,))
+
+
+def _is_up(cluster: Cluster, name: str) -> bool:
+    node = cluster.node(name)
+    return node is not None and node.state not in LOST
+
+
+def _judge_moves(
+    cluster: Cluster, actions: Sequence[Action], report: Report, *, returning: bool
+) -> Iterator[GuestLoss]:
+    """Yield what a move itself destroys, even if Pacemaker stops no guest for it."""
+    for move in find_moves(cluster, actions):
+        vm, is_live = require_vm(cluster, move.resource), move.kind is ActionKind.MIGRATE
+        if is_live and stays_paused(vm) and (returning or may_have_arrived_paused(vm)):
+            why = "that can happen when a paused guest migrates a second time: resume it first"
+            yield GuestLoss(vm.id, Loss(LossKind.CRASH), why)
+        for each in failures(report, move):
+            impact = each.impact
+            if impact.migration is Effect.HARMS and impact.lost and (is_live or impact.start_loses):
+                yield _convert(StateLoss(vm.id, impact.lost, each))
+
+
+async def _judge_stops(
+    backend: Backend,
+    trips: Sequence[_Trip],
+    unready: Collection[str],
+    last: Report,
+    within_s: float,
+) -> Losses:
+    if not trips:
+        return Losses()
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.stops import PlannedStart, check_stops
+
+    starts = [
+        PlannedStart(trip.vm, node, is_ready=node == trip.source or node not in unready)
+        for trip in trips
+        if not trip.migrates
+        for node in trip.targets
+    ]
+    report, failure = _NO_REPORT, None
+    try:
+        async with asyncio.timeout(within_s):
+            report = await check_stops(backend, _homes(trips), _targets(trips), starts)
+    except (TimeoutError, VmferryError) as error:
+        failure = _describe_failure(error, within_s)
+    losses: list[StateLoss] = []
+    not_checked = []
+    for trip in trips:
+        losses += _list_losses(report, trip)
+        doubts = report.restart_doubts(trip.vm, trip.source)
+        at_targets = (report.restart_doubts(trip.vm, trip.source, to) for to in trip.targets)
+        if failure or doubts or any(map(_is_late, at_targets)):
+            losses += _list_losses(last, trip)
+        if failure or doubts:
+            # Silence never stands in the way of a plain stop, which may be an emergency.
+            needs_consent = bool(trip.targets and (failure or _is_late(doubts)))
+            what = f"what {trip.vm} loses when it stops"
+            not_checked.append(Unchecked(what, failure or doubts[0].seen, needs_consent))
+        else:
+            not_checked += _list_unchecked_starts(report, trip)
+    warnings = tuple(each for trip in trips for each in _warn_of_next_start(report, trip))
+    refusal = _why_stop_fences(report, trips) or _describe_failing_starts(report.failing_starts)
+    return Losses(tuple(map(_convert, losses)), tuple(not_checked), warnings, refusal)
+
+
+def _why_stop_fences(report: Report, trips: Sequence[_Trip]) -> str | None:
+    """Name a libvirt that has just refused virsh. The cluster state may not show that yet."""
+    unstoppable = {each.vm for each in report.findings if each.code is Code.DAEMON}
+    for trip in trips:
+        if trip.vm in unstoppable:
+            return (
+                f"libvirt is down on {trip.source}: {trip.vm} could not be shut down there, "
+                "and the node would be fenced"
+            )
+    return None
+
+
+def _list_unchecked_starts(report: Report, trip: _Trip) -> Iterator[Unchecked]:
+    for node in trip.targets:
+        for doubt in report.restart_doubts(trip.vm, trip.source, node):
+            if doubt.topic is Topic.RESOURCE and doubt.state is State.UNKNOWN:
+                yield Unchecked(f"whether {trip.vm} can start on {node}", doubt.seen)
+
+
+def _warn_of_next_start(report: Report, trip: _Trip) -> Iterator[str]:
+    for each in report.affecting(trip.vm):
+        if each.code is Code.DRIFT and each.impact == HARMLESS:
+            yield f"{trip.vm} differs from its definition: {each.seen}"
+    if {*trip.targets} <= {trip.source} and trip.vm not in report.failing_starts:
+        for fault in report.start_failures(trip.vm, trip.source, trip.source):
+            yield f"{trip.vm} may not start again: {fault.seen}"
+
+
+def _describe_failing_starts(reasons: Mapping[str, str]) -> str | None:
+    if not reasons:
+        return None
+    faults = "; ".join(f"{vm} could not start again, since {why}" for vm, why in reasons.items())
+    return f"{faults}. Correct that first, or shut down with `vmferry stop {','.join(reasons)}`"
+
+
+async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: float) -> Losses:
+    if not trips:
+        return Losses()
+    from backends.doctor.stops import check_stopped
+
+    try:
+        async with asyncio.timeout(within_s):
+            report = await check_stopped(backend, _homes(trips), _targets(trips))
+    except (TimeoutError, VmferryError) as error:
+        why = _describe_failure(error, within_s)
+        doubts = (Unchecked(f"what {each.vm} loses when it starts", why) for each in trips)
+        return Losses(not_checked=tuple(doubts))
+    left_behind = (
+        _convert(loss)
+        for trip in trips
+        for loss in _list_losses(report, trip)
+        if loss.finding.impact.start is not Start.WORKS
+    )
+    return Losses(tuple(left_behind))
+
+
+def _list_losses(report: Report, trip: _Trip) -> Iterator[StateLoss]:
+    """Leave out stale replicas, for which `judge_actions` has stricter rules."""
+    for target in trip.targets or (None,):
+        for loss in report.losses(trip.vm, trip.source, target):
+            if not loss.finding.loses_data or loss.finding.code is Code.DISK_DIFFERS:
+                yield loss
+
+
+def _is_late(doubts: Sequence[Finding]) -> bool:
+    return any(each.doubt is Doubt.NO_ANSWER for each in doubts)
+
+
+def _convert(loss: StateLoss) -> GuestLoss:
+    return GuestLoss(loss.vm, loss.lost, loss.finding.seen.removeprefix(f"{loss.what}: "))
+
+
+def _homes(trips: Sequence[_Trip]) -> Mapping[str, str]:
+    return {trip.vm: trip.source for trip in trips}
+
+
+def _targets(trips: Sequence[_Trip]) -> set[str]:
+    return {target for trip in trips for target in trip.targets}
+
+
+def _describe_failure(error: Exception, within_s: float) -> str:
+    return error.what if isinstance(error, VmferryError) else f"no answer within {within_s:g} s"

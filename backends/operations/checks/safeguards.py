@@ -1,0 +1,382 @@
+"""Derives the safeguards of live migrations: protection, tuning to fit the forecast, holds for
+dependent resources, and an order for VMs that migrate together.
+
+`Run` derives them for each write, from the state that it has simulated, and sets them in that
+write. A plan derives them in the same way, but only to show them.
+
+Protection and tuning are set on the VM's operations `migrate_to` and `migrate_from`. Unlike the
+parameters of the resource, these change without a restart.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
+from backends.analysis.moves.estimate import (
+    fit_options,
+    fit_timeout_s,
+)
+from backends.analysis.preconditions import unprotected
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.consent import MigrationTerms
+from backends.model.errors import NotPermitted
+from backends.model.migration import Estimate
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.checks.bystanders import find_dependents, is_active, plan_hold
+from backends.operations.checks.measurements import Trip, estimate_migrations
+from backends.operations.checks.protection import (
+    BLOCK,
+    needs_block,
+    protections,
+    with_on_fail_block,
+)
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.checks.turns import Companions, find_companions, list_turns
+
+
+class Safeguard(Struct, frozen=True):
+    """The temporary protection and tuning of one VM."""
+
+    vm: str
+    max_pause_ms: int
+    protect: bool = False
+    timeout_s: int | None = None
+    options: tuple[str, ...] = ()
+    """Options of `virsh migrate`, besides the VM's own."""
+    limits_downtime: bool = False
+    """Whether its own `migration_downtime` has to be lowered to `max_pause_ms`."""
+    dependents: tuple[str, ...] = ()
+    """The resources that Pacemaker would stop while the VM is blocked."""
+    resident_bytes: int | None = None
+    dirty_rate: float | None = None
+    """In bytes per second, as measured for the forecast."""
+    obstacle: str | None = None
+    """Why it cannot be protected."""
+
+
+class Safeguards(Struct, frozen=True):
+    """The safeguards of several migrations."""
+
+    vms: tuple[Safeguard, ...] = ()
+    permanent: tuple[str, ...] = ()
+    """The VMs that keep `on-fail=block`, as the operator has asked."""
+    denied: tuple[str, ...] = ()
+    """The VMs whose operations this login may not change."""
+    doubt: str | None = None
+    """Why the permissions of this login are not known."""
+    may_hold: bool = True
+    """Whether this login may put the dependents into maintenance."""
+    companions: tuple[Companions, ...] = ()
+    """The groups of VMs whose places depend on each other."""
+    moved: frozenset[str] = frozenset()
+    """The VMs that get a constraint. The others migrate as a side effect."""
+    forecasts: tuple[Estimate, ...] = ()
+
+    @property
+    def tied(self) -> frozenset[str]:
+        """All VMs that have a companion."""
+        return frozenset(vm for each in self.companions for vm in each.vms)
+
+    @property
+    def serialized(self) -> tuple[Companions, ...]:
+        """The companions that migrate one after the other."""
+        return tuple(each for each in self.companions if each.take_turns)
+
+    @property
+    def protected(self) -> tuple[str, ...]:
+        return tuple(each.vm for each in self.vms if each.protect)
+
+    def of(self, vm: str) -> Safeguard | None:
+        return next((each for each in self.vms if each.vm == vm), None)
+
+    def ahead_of(self, vm: str) -> tuple[str, ...]:
+        """Return the companions that migrate before this VM."""
+        return next((c.vms[: c.vms.index(vm)] for c in self.serialized if vm in c.vms), ())
+
+    def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
+        """Return the primaries that are probed again before these migrations, with their
+        targets."""
+        names = {vm for each in self.serialized for vm in each.primaries} & {*self.protected}
+        targets: dict[str, str] = {}
+        for each in actions:
+            if each.kind is ActionKind.MIGRATE and each.resource in names and each.target:
+                targets.setdefault(each.resource, each.target)
+        return [*targets.items()]
+
+    def updated(self, later: Safeguards) -> Safeguards:
+        """Return these safeguards with those of a later write, which win for its VMs."""
+        vms = {each.vm: each for each in (*self.vms, *later.vms)}
+        forecasts = {each.vm: each for each in (*self.forecasts, *later.forecasts)}
+        companions = [each for each in self.companions if later.tied.isdisjoint(each.vms)]
+        denied = [vm for vm in self.denied if later.of(vm) is None]
+        return replace(
+            later,
+            vms=tuple(vms.values()),
+            forecasts=tuple(forecasts.values()),
+            companions=(*companions, *later.companions),
+            denied=(*denied, *later.denied),
+        )
+
+    def apply_to(self, cluster: Cluster) -> Cluster:
+        """Return the cluster state with these safeguards in place, for judging risks."""
+        timeouts = {each.vm: each.timeout_s for each in self.vms if each.timeout_s}
+
+        def fit(vm: VM) -> VM:
+            if vm.id in self.denied:
+                return replace(vm, settings=replace(vm.settings, migrate_to=None))
+            return replace(vm, migrate_to_timeout_s=timeouts[vm.id]) if vm.id in timeouts else vm
+
+        return replace(
+            cluster, vms=tuple(map(fit, with_on_fail_block(cluster, self.protected).vms))
+        )
+
+
+async def forecast_migrations(
+    backend: Backend,
+    journal: Journal,
+    actions: Sequence[Action],
+    terms: MigrationTerms,
+    known: Iterable[Estimate] = (),
+    limit: int | None = None,
+) -> tuple[Estimate, ...]:
+    """Return a forecast for each VM that needs safeguards because of these actions. The guests with
+    a `known` one are not measured again. `limit`: how many may leave a node at once, if not as
+    usual."""
+    live = [each for each in actions if each.resource not in terms.restarted]
+    forecasts = {each.vm: each for each in known}
+    new = [each for each in live if each.resource not in forecasts]
+    trips = _find_trips(backend.cluster, new)
+    if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
+        # libvirt's first answers may still be on their way.
+        trips = _find_trips(await backend.settled(), new)
+    if trips:
+        for each in await estimate_migrations(backend, journal, trips, terms.policy, limit):
+            forecasts[each.vm] = each
+    migrating = dict.fromkeys(each.resource for each in live if each.kind is ActionKind.MIGRATE)
+    return tuple(forecasts[vm] for vm in migrating if vm in forecasts)
+
+
+async def derive_safeguards(
+    backend: Backend,
+    terms: MigrationTerms,
+    forecasts: Sequence[Estimate],
+    moved: Collection[str] = (),
+) -> Safeguards:
+    """Return the safeguards that the VMs of these forecasts need in the cluster's present state.
+    `moved`: the VMs that get a constraint."""
+    cluster = backend.cluster
+    forecast_of = {each.vm: each for each in forecasts}
+    vms = [*filter(None, map(cluster.vm, forecast_of))]
+    if not vms:
+        return Safeguards(permanent=terms.permanent)
+    names = [vm.id for vm in vms]
+    (denied, doubt), dependents, companions = await asyncio.gather(
+        _ask_permissions(backend, vms),
+        find_dependents(backend, names),
+        find_companions(backend, names, moved),
+    )
+    derived = []
+    for vm in vms:
+        forecast = forecast_of[vm.id]
+        obstacle = denied.get(vm.id) or _obstacle(cluster, vm)
+        is_wanted = terms.policy.protect or vm.id in terms.permanent
+        safeguard = Safeguard(
+            vm.id,
+            pause_budget_ms(vm, terms.policy),
+            protect=is_wanted and obstacle is None,
+            dependents=dependents[vm.id],
+            resident_bytes=forecast.resident_bytes,
+            dirty_rate=forecast.dirty_rate_bytes_per_s,
+            obstacle=obstacle,
+        )
+        if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
+            safeguard = _fit(safeguard, vm, forecast)
+        derived.append(safeguard)
+    holds = [commands.set_maintenance(name) for each in dependents.values() for name in each]
+    return Safeguards(
+        vms=tuple(derived),
+        permanent=terms.permanent,
+        denied=tuple(denied),
+        doubt=doubt,
+        may_hold=await may_send(backend, holds),
+        companions=await choose_turns(backend, companions, denied),
+        moved=frozenset(moved),
+        forecasts=tuple(forecasts),
+    )
+
+
+async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
+    """Return whether all of these VMs can be blocked, and recovered afterwards."""
+    if any(_obstacle(backend.cluster, vm) for vm in vms):
+        return False
+    return await _ask_permissions(backend, vms) == ({}, None)
+
+
+async def choose_turns(
+    backend: Backend, companions: Sequence[Companions], denied: Collection[str]
+) -> tuple[Companions, ...]:
+    """Let the companions take turns, where this login may serialize their migrations. `denied`: the
+    VMs on which the login may write no record."""
+    chosen = [each for each in companions if {*each.vms}.isdisjoint(denied)]
+    edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
+    may_serialize = await may_send(backend, edits)
+    return tuple(replace(each, take_turns=may_serialize and each in chosen) for each in companions)
+
+
+async def may_send(backend: Backend, edits: Sequence[Command]) -> bool:
+    try:
+        if edits:
+            await backend.require_permission(edits)
+    except NotPermitted:
+        return False
+    return True
+
+
+def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
+    """Return the first live migration of each VM. Its safeguards also cover the way back."""
+    trips: dict[str, Trip] = {}
+    for action in actions:
+        vm = cluster.vm(action.resource)
+        if action.kind is ActionKind.MIGRATE and action.target and vm and vm.node:
+            trips.setdefault(vm.id, (vm, action.target))
+    return list(trips.values())
+
+
+async def _ask_permissions(
+    backend: Backend, vms: Sequence[VM]
+) -> tuple[dict[str, str], str | None]:
+    """Return why this login may not protect and recover each VM, and why the permissions are
+    unknown, if they are."""
+    recovery = (each(vm.id) for vm in vms for each in (commands.set_maintenance, commands.reprobe))
+    try:
+        return {}, await backend.require_permission((*protections(vms), *recovery))
+    except NotPermitted as error:
+        if len(vms) == 1:
+            return {vms[0].id: error.what.partition(", which `")[0]}, None
+    denied: dict[str, str] = {}
+    for vm in vms:
+        denied |= (await _ask_permissions(backend, [vm]))[0]
+    return denied, None
+
+
+def _obstacle(cluster: Cluster, vm: VM) -> str | None:
+    """Return why the VM cannot be blocked, or could not be recovered afterwards."""
+    if unmet := unprotected(cluster, vm):
+        return unmet.option
+    if not vm.blocks_on_failure and not protections([vm]):
+        return "the operations are shared with other resources, or set by rules"
+    return None
+
+
+def _fit(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
+    pauses_too_long = first_pause_ms(vm) > safeguard.max_pause_ms
+    is_agents = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
+    return replace(
+        safeguard,
+        timeout_s=fit_timeout_s(vm, forecast),
+        options=fit_options(vm, forecast),
+        limits_downtime=pauses_too_long and bool(is_agents),
+    )
+
+
+async def choose_safeguards(
+    backend: Backend, safeguards: Safeguards, edits: Sequence[Command], actions: Sequence[Action]
+) -> tuple[Command, ...]:
+    """Return the edits that safeguard the migrations among these actions. Nothing is held if the
+    scheduler would then decide otherwise. Raises what `Backend.simulate` raises."""
+    migrating = [action.resource for action in actions if action.kind is ActionKind.MIGRATE]
+    acting = {action.primitive for action in actions}
+    overrides = list_overrides(backend.cluster, safeguards, migrating)
+    if holds := list_holds(backend.cluster, safeguards, migrating, acting):
+        held = await predict_side_effects(backend, (*holds, *edits), at_once=True)
+        if {action.what for action in held} != {action.what for action in actions}:
+            holds = ()
+    turns = list_turns(safeguards.serialized, migrating)
+    return (*overrides, *turns, *holds)
+
+
+def list_overrides(
+    cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str]
+) -> tuple[Command, ...]:
+    """Return the edits that add the missing protection and tuning to these VMs."""
+    edits: list[Command] = []
+    for name in dict.fromkeys(migrating):
+        vm, safeguard = cluster.vm(name), safeguards.of(name)
+        if vm is None or safeguard is None:
+            continue
+        if name in safeguards.permanent:
+            vm = with_on_fail_block(cluster, [name]).vm(name) or vm
+            vm = replace(vm, settings=replace(vm.settings, blocks_for_now=False))
+        edits += filter(None, [_override(vm, safeguard)])
+        if safeguard.protect and vm.settings.forgets_failures:
+            edits.append(commands.for_now(commands.set_meta(name, "failure-timeout", "0")))
+    return tuple(edits)
+
+
+def list_holds(
+    cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str], acting: Collection[str]
+) -> tuple[Command, ...]:
+    """Return the edits that hold the dependents of the migrating VMs. `acting`: the resources that
+    Pacemaker has to act on, which cannot be held."""
+    holds: dict[str, Command] = {}
+    for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
+        why = f", so that a failed migration of {safeguard.vm} does not stop it"
+        for name in safeguard.dependents if safeguard.protect else ():
+            if needs_block(cluster, name) or cluster.migration(name) is not None:
+                continue  # a hold would keep its own migration from being recovered, or from ending
+            hold = plan_hold(cluster, name)
+            if hold is not None and name not in acting and is_active(cluster, name):
+                holds.setdefault(hold.resource, commands.hold(hold.resource, safeguard.vm, why))
+    return tuple(holds.values())
+
+
+def drop_needed(
+    cluster: Cluster, records: Iterable[Record], actions: Iterable[Action]
+) -> list[Record]:
+    """Drop the records whose protection is still needed. A held VM's record may contain both the
+    hold and the protection of the VM's own migration."""
+    migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
+    return [r for r in records if not (r.resource in migrating or needs_block(cluster, r.resource))]
+
+
+def list_releases(records: Iterable[Record]) -> list[Command]:
+    """Return the edits that end the holds in these records. A guarded VM is left out, because it
+    has to be probed first."""
+    return [
+        commands.release(record.resource, record.maintenance.before)
+        for record in records
+        if record.maintenance is not None and record.cause != record.resource
+    ]
+
+
+def _override(vm: VM, safeguard: Safeguard) -> Command | None:
+    settings, parameters = vm.settings, {}
+    if safeguard.options and settings.migrate_options is not None:
+        options = (settings.migrate_options, *safeguard.options)
+        parameters["migrate_options"] = " ".join(options).strip()
+    if safeguard.limits_downtime:
+        parameters["migration_downtime"] = str(safeguard.max_pause_ms)
+    # What another operation has set, it would take back in the middle of this one.
+    blocks_to = safeguard.protect and (vm.migrate_to_on_fail != BLOCK or settings.blocks_for_now)
+    blocks_from = safeguard.protect and vm.migrate_from_on_fail != BLOCK
+    migrate_to = settings.migrate_to if blocks_to or safeguard.timeout_s or parameters else None
+    migrate_from = settings.migrate_from if blocks_from else None
+    if migrate_to is None and migrate_from is None:
+        return None
+    return commands.override_migration(
+        vm.id,
+        migrate_to,
+        migrate_from,
+        block=blocks_to or blocks_from,
+        timeout_s=safeguard.timeout_s,
+        parameters=parameters,
+    )

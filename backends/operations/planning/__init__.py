@@ -1,0 +1,1 @@
+"""Make the proposal that the operator confirms. Nothing here changes a cluster."""

@@ -1,0 +1,84 @@
+"""Ask the scheduler which other guests it would stop if one of a plan's migrations failed.
+
+That takes six simulations for each move. Independent, protected VMs on the same route affect others
+only through their nodes, so one of them is tried first. If it harms nobody, neither do the rest.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import chain, starmap
+
+from backends.analysis.moves.verdict import make_plan
+from backends.backend import Backend
+from backends.model.commands import clear_node_history, moves
+from backends.model.errors import VmferryError
+from backends.model.plan import ActionKind, Verdict, VerdictKind
+from backends.operations.checks.safeguards import Safeguards, choose_safeguards
+
+
+async def warn_of_failures(
+    backend: Backend, safeguards: Safeguards, verdicts: Sequence[Verdict]
+) -> tuple[str, ...]:
+    """Return the warnings for all these moves. Raises what `Backend.simulate` raises."""
+
+    async def ask(verdict: Verdict) -> tuple[str, ...]:
+        move = moves(dict.fromkeys(verdict.vms, verdict.node))
+        guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
+        first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)
+        return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
+
+    async def ask_group(alike: Sequence[Verdict]) -> tuple[str, ...]:
+        warnings = await ask(alike[0])
+        if not warnings:
+            return ()
+        return tuple(chain(warnings, *await asyncio.gather(*map(ask, alike[1:]))))
+
+    groups = await _group_alike(backend, safeguards, verdicts)
+    return tuple(chain.from_iterable(await asyncio.gather(*map(ask_group, groups))))
+
+
+async def _group_alike(
+    backend: Backend, safeguards: Safeguards, verdicts: Sequence[Verdict]
+) -> list[list[Verdict]]:
+    plain = [each for each in verdicts if _is_plain(backend, safeguards, each)]
+    independent = await _find_independent(backend, plain)
+    groups: dict[object, list[Verdict]] = defaultdict(list)
+    for index, verdict in enumerate(verdicts):
+        if verdict.vms[0] in independent:
+            groups[verdict.actions[0].source, verdict.node].append(verdict)
+        else:
+            groups[index].append(verdict)
+    return [*groups.values()]
+
+
+def _is_plain(backend: Backend, safeguards: Safeguards, verdict: Verdict) -> bool:
+    """Return whether one VM migrates, and a failure can only block it or fence its source."""
+    name = verdict.vms[0]
+    actions = [(each.kind, each.resource) for each in verdict.actions]
+    if verdict.kind is VerdictKind.REFUSED or actions != [(ActionKind.MIGRATE, name)]:
+        return False
+    vm, safeguard = backend.cluster.vm(name), safeguards.of(name)
+    if vm is None or safeguard is None:
+        return False
+    return safeguard.protect and not safeguard.dependents and vm.stop_on_fail == "fence"
+
+
+async def _find_independent(backend: Backend, verdicts: Sequence[Verdict]) -> set[str]:
+    """Return the VMs whose places influence no other resource."""
+    if len(verdicts) < 2:
+        return set()
+    if b"placement-strategy" in await backend.configuration():
+        return set()  # After a fencing, a VM's size may decide whether others still fit.
+    by_target: dict[str, list[str]] = defaultdict(list)
+    for verdict in verdicts:
+        by_target[verdict.node].append(verdict.vms[0])
+    independent: set[str] = set()
+    for node, vms in by_target.items():
+        if len(vms) > 1:
+            with suppress(VmferryError):  # Then each of them is simulated.
+                independent.update(await backend.predict_independent(sorted(vms), [node]))
+    return independent

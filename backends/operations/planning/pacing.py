@@ -1,0 +1,143 @@
+"""Choose the moves that share one write although they cannot all migrate at once.
+
+Pacemaker begins no new transition while a copy runs. So only a move that is already in the CIB can
+take a slot that has become free. The plan and the queue both ask here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import takewhile
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import Trip, needs_own_batch
+from backends.analysis.moves.histories import list_deletions
+from backends.analysis.moves.lanes import fill_lanes, find_turns
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.effects import probed_by
+from backends.model.meaning import Verb
+from backends.model.plan import Command
+from backends.operations.checks.safeguards import Safeguards, may_send
+
+MOST_IN_ONE_WRITE = 64
+"""Each move keeps a journal file open, and each of those has the whole write."""
+
+
+class Pacing(Struct, frozen=True):
+    sizes: Mapping[str, int] = {}
+    """The bytes to copy for each independent VM. Only these VMs may wait in the CIB."""
+    limit: int = 1
+    """How many VMs may leave or enter a node at once."""
+    migration_limit: int | None = None
+
+    def without(self, vms: Collection[str]) -> Pacing:
+        sizes = {vm: size for vm, size in self.sizes.items() if vm not in vms}
+        return Pacing(sizes, self.limit, self.migration_limit)
+
+    def join(self, batches: Iterable[Mapping[str, Trip]]) -> tuple[list[str], dict[str, str]]:
+        """Join the leading batches of independent VMs. Return their VMs, and for which VM each one
+        waits. Both are empty unless at least two batches can be joined."""
+        trips: dict[str, Trip] = {}
+        counts: list[int] = []
+        for batch in batches:
+            if not batch.keys() <= self.sizes.keys() or batch.keys() & trips.keys():
+                break
+            if len(trips) + len(batch) > MOST_IN_ONE_WRITE:
+                break
+            trips |= batch
+            counts.append(len(trips))
+        lanes = fill_lanes(trips, self.sizes, self.limit)
+        whole = [count for count in counts if count <= sum(map(len, lanes))]
+        if len(whole) < 2:
+            return [], {}
+        vms = [*trips][: whole[-1]]
+        turns = find_turns(lanes, self.limit, self.migration_limit)
+        turns = {vm: turns[vm] for vm in vms if vm in turns}
+        return (vms, turns) if turns else ([], {})
+
+
+async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> Pacing:
+    """Find the independent VMs: a failure of their copy stops no guest, and their data needs no
+    check right before it."""
+    if limit == 1 and backend.cluster.migration_limit != 1:
+        return Pacing()  # Whoever asks for one at a time wants each checked before the next begins.
+    cluster, sizes = safeguards.apply_to(backend.cluster), {}
+    for each in safeguards.vms:
+        vm = cluster.vm(each.vm)
+        if vm is None or not each.protect or needs_own_batch(vm):
+            continue
+        if each.dependents or vm.id in safeguards.tied or _may_be_on_drbd(backend, vm.id):
+            continue
+        sizes[vm.id] = each.resident_bytes or vm.memory_bytes or 1
+    if safeguards.doubt is not None or not await _may_serialize(backend, [*sizes]):
+        return Pacing()
+    return Pacing(sizes, min(limit, cluster.migration_limit or limit), cluster.migration_limit)
+
+
+def _may_be_on_drbd(backend: Backend, vm: str) -> bool:
+    disks = backend.drbd_disks.get(vm)
+    return disks is None or bool(disks.minors)
+
+
+async def _may_serialize(backend: Backend, vms: Sequence[str]) -> bool:
+    if len(vms) < 2:
+        return False
+    return await may_send(backend, [commands.take_turns(dict.fromkeys(vms[1:], vms[0]))])
+
+
+def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) -> list[Command]:
+    """Return a draft's commands with its batches joined, as the queue will send them."""
+    places = {vm.id: vm.node or "" for vm in cluster.vms}
+    joined: list[Command] = []
+    rest = [*drafted]
+    while rest:
+        batches = _read_batches(rest, places)
+        vms, turns = pacing.join(batches)
+        if not vms:
+            joined.append(rest.pop(0))
+            places |= _read_targets(joined[-1])
+            continue
+        own = []
+        while rest and _is_part_of_move(rest[0]) and {*rest[0].meaning.resources} <= {*vms}:
+            own.append(rest.pop(0))
+        moves = [each for each in own if _read_targets(each)]
+        targets = {vm: node for each in moves for vm, node in _read_targets(each).items()}
+        keep = any(each.edit and each.edit.lasts for each in moves)
+        write = [commands.moves(targets, keep=keep), commands.take_turns(turns)]
+        joined += _join_refreshes(cluster, probed_by(own))
+        joined += commands.together(f"move {vms[0]}", write)
+        joined += [each for each in own if each.meaning.verb is Verb.CLEAR]
+        places |= targets
+    return joined
+
+
+def _join_refreshes(cluster: Cluster, probed: Iterable[tuple[str, str | None]]) -> list[Command]:
+    stays = [(vm, node) for vm, node in probed if node is not None]
+    deletions = list_deletions(cluster, stays)
+    rest = [each for each in stays if each not in probed_by(deletions)]
+    return [*deletions, *(commands.clear_node_history(*each) for each in rest)]
+
+
+def _read_batches(drafted: Sequence[Command], places: Mapping[str, str]) -> list[dict[str, Trip]]:
+    """Return the batches of moves with which these commands begin."""
+    batches, lifetimes = [], set()
+    for command in takewhile(_is_part_of_move, drafted):
+        if command.edit is not None and (targets := _read_targets(command)):
+            lifetimes.add(command.edit.lasts)
+            if len(lifetimes) > 1:
+                break
+            batches.append({vm: (places[vm], node) for vm, node in targets.items()})
+    belongs_to_first = batches and {*drafted[0].meaning.resources} <= batches[0].keys()
+    return batches if belongs_to_first else []
+
+
+def _is_part_of_move(command: Command) -> bool:
+    return bool(_read_targets(command)) or command.meaning.verb in (Verb.REFRESH, Verb.CLEAR)
+
+
+def _read_targets(command: Command) -> dict[str, str]:
+    edit = command.edit
+    return dict(zip(edit.moves, edit.targets, strict=False)) if edit else {}

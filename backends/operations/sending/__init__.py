@@ -1,0 +1,1 @@
+"""Check each write once more, journal it, and send it."""

@@ -1,0 +1,76 @@
+"""Sends the heartbeat that tells colleagues that an operation is still running."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Self
+
+from backends.aio.race import cancel
+from backends.backend import Backend
+from backends.model.errors import VmferryError
+from backends.model.record import SIGN_EVERY_S
+from backends.model.replace import replace
+from backends.operations.sending.marks import new_owner
+
+_FAREWELL_S = 2.0
+
+
+class SignOfLife:
+    """The heartbeat of one operation. `run`: the id of an operation that is being resumed. A failed
+    heartbeat stops nothing, but colleagues may then consider the records abandoned."""
+
+    def __init__(self, backend: Backend, run: str | None = None) -> None:
+        self.run = run or secrets.token_hex(4)
+        self.owner = new_owner(self.run)
+        self._backend = backend
+        self._repeating: asyncio.Task[None] | None = None
+
+    async def __aenter__(self) -> Self:
+        if any(record.run == self.run for record in self._backend.cluster.records):
+            await self.show()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._repeating is not None:
+            await cancel(self._repeating)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_FAREWELL_S):
+                    await self._give(is_running=False)
+
+    @contextmanager
+    def evacuating(self, node: str) -> Iterator[None]:
+        """Name this node in the records that the operation writes meanwhile."""
+        self.owner = replace(self.owner, evacuates=node)
+        try:
+            yield
+        finally:
+            self.owner = replace(self.owner, evacuates=None)
+
+    async def show(self) -> None:
+        """Send a heartbeat now, and keep sending until the operation ends."""
+        if self._repeating is None:
+            self._repeating = asyncio.create_task(self._repeat())
+            await self._give(is_running=True)
+
+    def show_in_background(self) -> None:
+        """Begin to send heartbeats, without waiting for a node."""
+        self._repeating = asyncio.create_task(self._repeat(at_once=True))
+
+    async def _repeat(self, *, at_once: bool = False) -> None:
+        if at_once:
+            await self._give(is_running=True)
+        while True:
+            await asyncio.sleep(SIGN_EVERY_S)
+            await self._give(is_running=True)
+
+    async def _give(self, *, is_running: bool) -> None:
+        try:
+            await self._backend.show_life(self.run, is_running=is_running)
+        except VmferryError as error:
+            logging.warning(
+                "cannot tell the cluster that operation %s still runs: %s", self.run, error
+            )

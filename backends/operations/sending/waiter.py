@@ -1,0 +1,159 @@
+"""How an operation waits for a cluster, and for which migrations."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import (
+    Awaitable,
+    Callable,
+    Iterable,
+)
+from contextlib import aclosing
+
+from msgspec import Struct
+
+from backends.analysis.op_history import ran_on_before
+from backends.analysis.states import standing_text
+from backends.backend import Backend
+from backends.model.cluster import VM, Cluster, Phase, VMState
+from backends.model.errors import (
+    Refused,
+    WorkflowFailed,
+)
+from backends.model.plan import Action, ActionKind
+from backends.operations.states import (
+    follow_states,
+    is_busy,
+    list_left_alone,
+    list_stuck_migrations,
+    require_vm,
+)
+
+SHOWN_WITHIN_S = 15.0
+_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
+
+
+class Waiter(Struct, frozen=True):
+    """The part of a `Run` that only reads."""
+
+    backend: Backend
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.backend.cluster
+
+    async def until(
+        self,
+        condition: Callable[[Cluster], bool],
+        *,
+        within_s: float = float("inf"),
+        idle: bool = False,
+        meanwhile: Callable[[], Awaitable[object]] | None = None,
+    ) -> bool:
+        """Wait until the condition holds in a current cluster state. `False` if time runs out.
+
+        Slow nodes get more time. Time in which no node answers does not count, nor, with `idle`,
+        time in which the cluster is busy. `meanwhile` is called with each other current state.
+        Raises `WorkflowFailed` if the cluster stays silent.
+        """
+        left_s, last = self.backend.limit_s(within_s), time.monotonic()
+        async with aclosing(follow_states(self.backend)) as states:
+            async for cluster in states:
+                if cluster.stale_pacemaker() is None:
+                    if condition(cluster):
+                        return True
+                    if not (idle and is_busy(cluster)):
+                        left_s -= time.monotonic() - last
+                    if meanwhile is not None:
+                        await meanwhile()
+                if left_s <= 0:
+                    break
+                last = time.monotonic()
+        return False
+
+    async def until_vm(
+        self,
+        vm: str,
+        condition: Callable[[VM], bool],
+        what: str,
+        *,
+        within_s: float,
+        idle: bool = False,
+    ) -> VM:
+        """Like `until`, and returns the VM. Raises `WorkflowFailed`, which names `what`."""
+        seen: list[VM] = []
+
+        def holds(cluster: Cluster) -> bool:
+            seen[:] = [require_vm(cluster, vm)]
+            return condition(seen[0])
+
+        if await self.until(holds, within_s=within_s, idle=idle):
+            return seen[0]
+        raise WorkflowFailed(
+            f"timed out after {self.backend.limit_s(within_s):.0f} s, waiting for {what}: "
+            f"{standing_text(require_vm(self.cluster, vm))}"
+        )
+
+    async def let_migrations_begin(self, concerns: Callable[[str, str | None], bool]) -> None:
+        """Wait until the state shows those that Pacemaker is about to begin. `concerns` chooses
+        them, by VM and target."""
+        due = {
+            each.resource
+            for each in await self.backend.simulate(())
+            if each.kind is ActionKind.MIGRATE and not each.is_blocked
+            if concerns(each.resource, each.target)
+        }
+        if due:
+            await self.until(
+                lambda now: any(m.vm in due and m.phase not in _NOT_BEGUN for m in now.migrations),
+                within_s=SHOWN_WITHIN_S,
+            )
+
+
+def expects_migration(cluster: Cluster, own_run: str) -> bool:
+    """Whether a colleague has sent a move that Pacemaker has not begun yet."""
+    return not cluster.migrations and any(
+        record.run != own_run
+        and not record.is_abandoned
+        and (vm := cluster.vm(record.resource)) is not None
+        and vm.state is VMState.RUNNING
+        and not vm.maintenance
+        and record.prefers not in (None, vm.node)
+        for record in cluster.records
+    )
+
+
+def is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
+    """Whether a change during this migration would restart the guest: nobody guards the VM, and it
+    has run on the target before."""
+    vm = cluster.vm(name)
+    return vm is not None and not vm.maintenance and ran_on_before(vm, target or "")
+
+
+def has_fragile_copy(cluster: Cluster) -> bool:
+    copies = (each for each in cluster.migrations if each.phase is Phase.COPYING)
+    return any(is_fragile(cluster, each.vm, each.target) for each in copies)
+
+
+def require_progress(cluster: Cluster) -> None:
+    for vm in list_stuck_migrations(cluster):
+        causes = [vm] if require_vm(cluster, vm).maintenance else list_left_alone(cluster)
+        recorded = {each.resource for each in cluster.records}
+        cause = require_vm(cluster, max(causes, key=recorded.__contains__))
+        state = "in maintenance mode" if cause.maintenance else "blocked"
+        raise Refused(
+            f"the migration of {vm} does not end, because {cause.id} is {state}",
+            fix=f"`vmferry abort {cause.id}` finds out where it runs",
+        )
+
+
+def why_unpredictable(cluster: Cluster, actions: Iterable[Action]) -> str | None:
+    """Return a refusal if these actions concern a VM that is migrating.
+
+    The write waits for all migrations. But the scheduler was asked during the copy, when it answers
+    any change for that VM with a restart, so the plan would ask for the wrong consent.
+    """
+    for action in actions:
+        if cluster.migration(action.resource) is not None:
+            return f"this concerns {action.resource}, which is migrating; wait until it has arrived"
+    return None

@@ -1,0 +1,150 @@
+"""Ask whether a cluster is busy, and follow its states."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncGenerator, Collection
+from contextlib import aclosing
+
+from backends.aio.limits import stretch
+from backends.backend import Backend, ticking
+from backends.model.cluster import VM, Cluster, Migration, Node, Phase, VMState
+from backends.model.errors import Unknown, VmferryError, WorkflowFailed
+from backends.model.text import span_text
+
+WAITING = "waiting until nothing else is being migrated"
+
+STUCK_AFTER_S = 60.0
+LOST_AFTER_S = 900.0
+SETTLED_WITHIN_S = 3600.0
+"""Long, because a live migration of a large guest may follow."""
+_UNDER_WAY = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
+
+
+def is_busy(cluster: Cluster) -> bool:
+    """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
+    it has ended, and a guest or a database may take minutes to stop."""
+    is_migrating = len(cluster.migrations) > len(list_stuck_migrations(cluster))
+    if cluster.quorum is False and any(node.unclean for node in cluster.nodes):
+        return is_migrating  # its fencing, and what it was doing, may be pending for ever
+    fencing = any(event.status == "pending" for event in cluster.fencing)
+    return bool(cluster.busy_resources or is_migrating or fencing)
+
+
+def is_calm(cluster: Cluster) -> bool:
+    """Return whether nothing is running or waits to be fenced. Until then, what Pacemaker does
+    about a failure may look like the effect of a change."""
+    return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
+
+
+def has_no_migration(cluster: Cluster) -> bool:
+    """Whether the cluster state is current and shows no migration."""
+    return cluster.stale_pacemaker() is None and not cluster.migrations
+
+
+def list_stuck_migrations(cluster: Cluster) -> list[str]:
+    """Return the VMs whose migration Pacemaker does not finish, because they are in maintenance
+    mode, or wait for a VM that Pacemaker leaves alone. A rescue finishes these within seconds."""
+    vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
+    stuck = [vm.id for vm in vms if vm.maintenance and not any(op.pending for op in vm.history)]
+    waiting = [] if cluster.busy_resources else [each.vm for each in list_due_stops(cluster)]
+    return [*stuck, *waiting] if waiting and list_left_alone(cluster) else stuck
+
+
+def list_due_stops(cluster: Cluster) -> list[Migration]:
+    """Return the migrations that lack only their stop on the source, which has not begun. That stop
+    waits for every VM that is ordered after the migrated one, as in a group."""
+    return [
+        each
+        for each in cluster.migrations
+        if each.phase is Phase.STOPPING and (vm := cluster.vm(each.vm)) is not None
+        if not vm.maintenance and not any(op.pending and op.task == "stop" for op in vm.history)
+    ]
+
+
+def list_left_alone(cluster: Cluster) -> list[str]:
+    """Return the VMs that are in maintenance mode, or blocked."""
+    return [vm.id for vm in cluster.vms if vm.maintenance or vm.state is VMState.BLOCKED]
+
+
+def require_node(cluster: Cluster, name: str) -> Node:
+    """The node by its name. Raises `Unknown`."""
+    node = cluster.node(name)
+    if node is None:
+        known = ", ".join(node.name for node in cluster.nodes)
+        raise Unknown(f"no node {name!r} in this cluster", fix=f"the nodes are: {known}")
+    return node
+
+
+def require_vm(cluster: Cluster, vm_id: str) -> VM:
+    """The VM with this id. Raises `Unknown`."""
+    vm = cluster.vm(vm_id)
+    if vm is None:
+        raise Unknown(f"no VM {vm_id!r} in this cluster")
+    return vm
+
+
+class Silence:
+    """Measures for how long Pacemaker has not answered on any node."""
+
+    def __init__(self) -> None:
+        self._answered_at = time.monotonic()
+
+    def take(self, cluster: Cluster) -> None:
+        """Raise `WorkflowFailed` if the silence has lasted for `LOST_AFTER_S`."""
+        if (silence := cluster.stale_pacemaker()) is None:
+            self._answered_at = time.monotonic()
+        elif (silent_s := time.monotonic() - self._answered_at) > stretch(LOST_AFTER_S):
+            raise WorkflowFailed(
+                f"no node has answered for {span_text(silent_s)}: {silence.reason}",
+                fix="vmferry finishes this at its next start",
+            )
+
+
+async def follow_states(backend: Backend) -> AsyncGenerator[Cluster]:
+    """Yield states like `ticking`. Raises `WorkflowFailed` after a long `Silence`."""
+    silence = Silence()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            silence.take(cluster)
+            yield cluster
+
+
+async def settled(backend: Backend, resources: Collection[str]) -> None:
+    """Wait until the scheduler is done with these resources. Between a change and its consequences
+    no operation is running, so the scheduler is also asked what it would still do.
+
+    Raises `WorkflowFailed` if this takes more than an hour.
+    """
+    end = time.monotonic() + SETTLED_WITHIN_S
+    async with aclosing(follow_states(backend)) as states:
+        async for cluster in states:
+            busy = _under_way(cluster, resources)
+            if not busy and cluster.stale_pacemaker() is None:
+                busy = await _planned(backend, resources)
+                if not busy:
+                    # The scheduler plans nothing for what has begun while it was being asked.
+                    await backend.refresh()
+                    busy = _under_way(backend.cluster, resources)
+                if not busy:
+                    return
+            if time.monotonic() > end:
+                raise WorkflowFailed(
+                    f"Pacemaker is still busy with {', '.join(busy)} after {SETTLED_WITHIN_S:.0f} s"
+                )
+
+
+def _under_way(cluster: Cluster, resources: Collection[str]) -> list[str]:
+    stuck = list_stuck_migrations(cluster)
+    vms = [vm for vm in cluster.vms if vm.id in resources and vm.id not in stuck]
+    return [vm.id for vm in vms if vm.state in _UNDER_WAY or cluster.migration(vm.id)]
+
+
+async def _planned(backend: Backend, resources: Collection[str]) -> list[str]:
+    """The resources that the scheduler would still act on; all of them if it gives no answer."""
+    try:
+        actions = await backend.simulate(())
+    except VmferryError:
+        return list(resources)
+    planned = (action.resource for action in actions if not action.is_blocked)
+    return [name for name in planned if name in resources or name.partition(":")[0] in resources]

@@ -1,0 +1,1 @@
+"""Watch the migrations of an operation, rescue those in trouble, and check the result."""

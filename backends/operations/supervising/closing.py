@@ -1,0 +1,226 @@
+"""The closing check: wait for the transitions of an operation, then look at every guest."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator
+from contextlib import aclosing, asynccontextmanager, suppress
+from itertools import chain
+
+from backends.aio.limits import stretch
+from backends.analysis.blame import find_scope, widen_scope
+from backends.analysis.states import node_state_text
+from backends.analysis.surprises import GuestLedger
+from backends.backend import ticking
+from backends.model.cluster import Cluster
+from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.plan import Action
+from backends.model.text import some_of
+from backends.operations.checks.bystanders import find_dependents
+from backends.operations.checks.second_instances import find_copies
+from backends.operations.checks.turns import Companions
+from backends.operations.outcome import Setback, conclude, note_setbacks
+from backends.operations.progress import note
+from backends.operations.sending.run import Run
+from backends.operations.states import SETTLED_WITHIN_S, is_busy
+
+IDLE_S = 30.0
+"""What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
+
+
+class ClosingCheck:
+    """Watches all guests while an operation runs inside `watching()`.
+
+    `consented`: the guests that may stop. `actions`: what the plan expects the scheduler to do.
+    `subject`: what the operation is about. Harm to another guest replaces the report of success,
+    so the error also says how this VM has fared.
+
+    What the operation cannot have caused is only a note. `is_interim`: the operation's own check
+    surrounds this one, and reports the notes. `moved`: the VMs that it has migrated so far.
+    `companions`: those of whose risks the plan has warned.
+    """
+
+    def __init__(
+        self,
+        run: Run,
+        consented: Collection[str],
+        actions: Collection[Action] = (),
+        subject: str = "",
+        *,
+        is_interim: bool = False,
+        moved: Collection[str] = (),
+        companions: Iterable[Companions] = (),
+    ) -> None:
+        self._report, self._is_interim = run.report, is_interim
+        self._backend = backend = run.backend
+        self._journal, self._supervisor = run.journal, run.supervisor
+        self._consented, self._subject = consented, subject
+        self._expected = {_resource(action.resource) for action in actions}
+        self._began = time.time()
+        self._earlier = {migration.vm for migration in backend.cluster.migrations}
+        risks = [pair for each in companions for pair in each.losses]
+        scope = find_scope(backend.cluster, actions, subject)
+        self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
+        self._is_settled = self._is_waived = False
+        if not is_interim:
+            self._supervisor.ledger = self._ledger
+        elif (outer := self._supervisor.ledger) is not None:
+            outer.take(backend.cluster)
+            self._ledger.inherit_causes(outer)
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        """Watch the guests. Raises `WorkflowFailed` at the end if one came to harm, also together
+        with another error."""
+        with self._supervisor.observing(self._observe):
+            try:
+                yield
+                if self._is_waived:
+                    return
+                await self.settle()
+            except VmferryError as error:
+                setbacks = note_setbacks(error, self._backend.cluster)
+                has_acted = isinstance(error, WorkflowFailed)
+                if has_acted and not self._backend.cluster.stale_pacemaker():
+                    with suppress(VmferryError):
+                        await self.settle()
+                if not (texts := [*(await self._judge_guests()).values()]) and not has_acted:
+                    raise
+                setbacks += (Setback(WorkflowFailed(t), {}) for t in texts if t not in error.what)
+                raise await self._conclude(setbacks) from error
+        surprises = await self._judge_guests() | await find_copies(self._backend, self._expected)
+        if surprises:
+            fix = f"`vmferry why {next(iter(surprises))}` says what happened"
+            texts = [*surprises.values()]
+            if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
+                texts.append(own)
+            raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
+
+    def waive(self) -> None:
+        """Skip an interim check after which nothing is sent."""
+        self._is_waived = True
+
+    def _observe(self, cluster: Cluster) -> None:
+        """Take a state. The writes may have edited, moved or held more than the plan knew."""
+        safeguards = self._supervisor.safeguards.vms
+        touched = [name for each in safeguards for name in (each.vm, *each.dependents)]
+        touched += self._supervisor.edited
+        caused = self._supervisor.caused
+        self._ledger.scope = widen_scope(self._ledger.scope, cluster, touched, caused)
+        self._ledger.take(cluster)
+
+    async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
+        """Return the last line. The causes for which it has no room become notes above it."""
+        vms = self._ledger.scope.resources
+        node = self._backend.cluster.node(self._subject)
+        if node is not None and not self._is_interim and any(each.is_past for each in setbacks):
+            state = f"{node.name} is {node_state_text(node.state)}"  # Its summary is outdated.
+            setbacks.insert(0, Setback(WorkflowFailed(state), {}))
+        for text in await self._explain_failures():
+            if all(text not in each.error.what for each in setbacks):
+                setbacks.append(Setback(WorkflowFailed(text), {}, is_cause=True))
+        conclusion = conclude(setbacks, self._backend.cluster, vms)
+        for text in conclusion.further_causes:
+            self._report(note("", text))
+        return conclusion.error
+
+    async def settle(self) -> None:
+        """Wait, once, until the transitions have ended. Raises `WorkflowFailed` if that is not
+        known."""
+        if self._is_settled:
+            return
+        self._is_settled = True
+        began = active_at = time.monotonic()
+        async with aclosing(ticking(self._backend)) as states:
+            async for cluster in states:
+                try:
+                    if not (pending := await self._pending()):
+                        return
+                    if pending <= self._ledger.notes().keys() and not is_busy(cluster):
+                        return  # Their recovery may wait for ever, as for a fencing.
+                    doubt = f"the state of {some_of(sorted(pending))} has not settled"
+                    if is_busy(cluster) and cluster.stale_pacemaker() is None:
+                        active_at = time.monotonic()
+                except VmferryError as error:
+                    doubt = error.text
+                if time.monotonic() > min(active_at + stretch(IDLE_S), began + SETTLED_WITHIN_S):
+                    raise WorkflowFailed(
+                        f"it is not known whether all guests keep running: {doubt}",
+                        fix="`vmferry status` shows their state",
+                    )
+
+    async def _explain_failures(self) -> list[str]:
+        """The errors behind the actions that have failed meanwhile, from the logs."""
+        from backends.logs.failures import explain_failures
+
+        unrelated = self._ledger.notes()
+        failures = [
+            (f, at) for f, at in self._ledger.failures.items() if f.resource not in unrelated
+        ]
+        errors = await asyncio.gather(
+            *(explain_failures(self._backend, [failure], cluster) for failure, cluster in failures)
+        )
+        return [str(error) for error in chain.from_iterable(errors)]
+
+    async def _pending(self) -> set[str]:
+        """Return the awaited resources that are busy, or that the scheduler would act on."""
+        await self._backend.wait_for_answer(within_s=0)  # one that is only late
+        if under_way := self._under_way():
+            return under_way
+        actions = await self._backend.simulate(())
+        await self._backend.catch_up()  # it plans nothing for what has begun meanwhile
+        planned = (action.resource for action in actions if not action.is_blocked)
+        return self._awaited(planned) | self._under_way()
+
+    def _under_way(self) -> set[str]:
+        cluster = self._backend.cluster
+        if silence := cluster.stale_pacemaker():
+            raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
+        self._observe(cluster)
+        busy = (*cluster.busy_resources, *(each.vm for each in cluster.migrations))
+        return self._awaited((*busy, *self._ledger.missing().difference(self._consented)))
+
+    def _awaited(self, resources: Iterable[str]) -> set[str]:
+        """Select the resources of the plan, and every guest that nobody else moves."""
+        return {
+            name
+            for name in map(_resource, resources)
+            if name in self._expected
+            or (name in self._ledger.guests and not self._is_moved_by_another(name))
+        }
+
+    def _is_moved_by_another(self, name: str) -> bool:
+        vm = self._backend.cluster.vm(name)
+        constraints = set(vm.constraints if vm else ())
+        return name in self._earlier or not constraints <= {*self._ledger.guests[name].constraints}
+
+    async def _judge_guests(self) -> dict[str, str]:
+        """Report what is unrelated, and return the harm that the operation may have caused."""
+        ledger = self._ledger
+        self._observe(self._backend.cluster)
+        if not ledger.surprises(self._consented) and ledger.notes().keys() <= {*self._consented}:
+            return {}
+        consented = {*self._consented, *self._consented_elsewhere()}
+        unrelated = [vm for vm in ledger.notes() if vm not in consented]
+        if unrelated and ledger.surprises(consented):
+            with suppress(VmferryError):  # Without an answer, nothing more is excused.
+                for vm, dependents in (await find_dependents(self._backend, unrelated)).items():
+                    ledger.excuse_dependents(vm, dependents)
+        for vm, text in ledger.notes().items():
+            if vm not in consented and not self._is_interim:
+                self._report(note(vm, text))
+        return ledger.surprises(consented)
+
+    def _consented_elsewhere(self) -> Iterator[str]:
+        """The stops that this operator has confirmed for other operations at the same time."""
+        cluster = self._backend.cluster
+        closed = self._journal.finished_entries(cluster)
+        recent = (intent for intent, lines in closed if lines[-1].at >= self._began)
+        for intent in (*self._journal.running(cluster), *recent):
+            yield from intent.consented
+
+
+def _resource(instance: str) -> str:
+    """The scheduler numbers the instances of a clone."""
+    return instance.partition(":")[0]

@@ -1,0 +1,90 @@
+"""Prove that a guest does not run on a node where Pacemaker does not probe.
+
+A VM in maintenance keeps running when Pacemaker stops on its node, and also when the node is only
+cut off. If it is then started elsewhere, two guests use one disk. A libvirt that does not answer
+proves nothing. There are two proofs: the node has been fenced since, or its own process list does
+not have the guest.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+
+from backends.backend import Backend
+from backends.journal.intents import RescueIntent
+from backends.model.cluster import LOST, VM, Cluster, Fencing, Node
+from backends.model.fencings import list_new_fencings
+from backends.model.findings import Facts
+from backends.operations.checks.census import PROCESSES, list_guests
+
+
+def can_be_probed(node: Node) -> bool:
+    """Return whether Pacemaker probes resources on this node. A shutdown ends the probing."""
+    return node.state not in LOST and not node.shutting_down
+
+
+async def nodes_in_doubt(
+    backend: Backend, intent: RescueIntent, fenced_before: Collection[Fencing]
+) -> tuple[str, ...]:
+    """Return the unprobed nodes for which nothing proves that the guest is absent."""
+    cluster = backend.cluster
+    vm = cluster.vm(intent.vm)
+    seen = {node.name for node in cluster.nodes if can_be_probed(node)}
+    had_it = _possible_nodes(intent) | {*(vm.nodes if vm is not None else ())}
+    unseen = [
+        name  # also of a node that was removed from the cluster: its guests go on running
+        for name in sorted(had_it - seen)
+        if not _was_fenced(cluster, name, intent, fenced_before)
+    ]
+    answers = await asyncio.gather(*(backend.collect(name, [PROCESSES]) for name in unseen))
+    domain = (vm.domain if vm is not None else None) or intent.vm
+    return tuple(facts.node for facts in answers if not is_absent(facts, domain))
+
+
+def _possible_nodes(intent: RescueIntent) -> frozenset[str]:
+    """Return the nodes where the guest may be: source, target, and those whose last recorded
+    operation is not a stop."""
+    last = {node: task for node, task, *_ in intent.calls if task != "monitor"}
+    named = {intent.source, intent.target, *(n for n, t in last.items() if t != "stop")}
+    return frozenset(name for name in named if name)
+
+
+def _was_fenced(
+    cluster: Cluster, node: str, intent: RescueIntent, before: Collection[Fencing]
+) -> bool:
+    """Return whether the node was fenced after the workflow began.
+
+    Up to Pacemaker 2.1.5 a fencing event has no time that can be compared. Then it must be missing
+    in `before`, or the VM's history on that node must be gone: Pacemaker deletes it once the node
+    is fenced, and nothing else does while the node is away.
+    """
+    events = [e for e in cluster.fencing if (e.node, e.status) == (node, "success")]
+    events = [event for event in events if event.action != "on"]
+    there = (at for name, _, _, at in intent.calls if name == node and at is not None)
+    since = max((intent.at, *there))  # the clock here may be slow, that of the node is its own
+    if list_new_fencings(before, events) or any(e.at is not None and e.at > since for e in events):
+        return True
+    vm = cluster.vm(intent.vm)
+    known = any(call[0] == node for call in intent.calls)
+    erased = vm is not None and not any(operation.node == node for operation in vm.history)
+    return bool(events) and known and erased
+
+
+def is_absent(facts: Facts, domain: str) -> bool:
+    """Return whether the node lists all its processes, and none of them runs this domain."""
+    guests = list_guests(facts)
+    return guests is not None and domain not in guests
+
+
+def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:
+    """Return the successful fencing events so far."""
+    return frozenset(event for event in cluster.fencing if event.status == "success")
+
+
+async def has_died(backend: Backend, vm: VM) -> bool:
+    """Return whether the guest has no process on any node where Pacemaker reports the VM as
+    active. If there is no such node, check every node that is up."""
+    up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
+    facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
+    return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())

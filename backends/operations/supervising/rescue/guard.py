@@ -1,0 +1,65 @@
+"""The rescues that the supervisor begins during a copy, without asking the operator again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import nullcontext
+
+from backends.model import commands
+from backends.model.cluster import VM, Phase
+from backends.model.errors import Refused
+from backends.model.replace import replace
+from backends.operations.checks.safeguards import Safeguard, list_holds
+from backends.operations.outcome import Claim
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.supervising.rescue.ending import RescueMode, finish_rescue
+from backends.operations.supervising.rescue.jobs import end_copy
+from backends.operations.supervising.rescue.run import make_intent, rescue
+
+
+async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[], None]) -> None:
+    """Hold the VM at once, let its copy end, probe it, and hand it back to Pacemaker.
+
+    Without a claim its constraints stay. Raises `WorkflowFailed` and `NotPermitted`.
+    """
+    intent = replace(make_intent(run.cluster, vm, RescueMode.GUARD), keep=claim is None)
+    if claim is not None:
+        others = tuple(name for name in claim.confirmed if name != vm.id)
+        intent = replace(
+            intent,
+            source=claim.source,
+            target=claim.target,
+            earlier=claim.removed,
+            confirmed=others,
+        )
+    if claim is not None and claim.is_move:
+        intent = replace(intent, calls=claim.calls, maintenance=None)
+    else:
+        await run.require_permission([commands.hold(vm.id, vm.id), commands.reprobe(vm.id)])
+    with nullcontext(run) if claim and claim.is_move else run.begin(intent) as part:
+        await finish_rescue(part, replace(intent, at=part.entry.intent.at), on_held)
+
+
+async def guard_and_abort(run: Run, vm: VM, source: str, protection: Safeguard | None) -> None:
+    """Abort the copy as `vmferry abort` does. If that is refused and the VM is protected, let the
+    copy fail instead. Raises `Refused` and `WorkflowFailed`."""
+    try:
+        await rescue(run, vm.id, RescueMode.ABORT, unasked=True)
+    except Refused:
+        if protection is None:
+            raise
+        await _hold_dependents(run, protection)
+        await end_copy(run, vm, source)
+
+
+async def _hold_dependents(run: Run, safeguard: Safeguard) -> None:
+    """Hold the dependents that a failure would stop, unless that would keep the VM from leaving:
+    a guard would then take the copy over, and let it begin again."""
+    vm, cluster = safeguard.vm, run.cluster
+    begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
+    losses = (pair for each in run.safeguards.companions for pair in each.losses)
+    others = run.safeguards.tied - {lost for failed, lost in losses if failed == vm}
+    holds = list_holds(replace(cluster, migrations=begun), run.safeguards, [vm], others)
+    if holds and any(each.resource == vm for each in await run.backend.simulate(holds)):
+        await run.during_copy(lambda _: holds, Stage.GUARDING)

@@ -1,0 +1,212 @@
+"""Keeps the resources that depend on a rescued VM in maintenance until it has been probed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
+
+from backends.analysis.op_history import calls
+from backends.analysis.states import is_down
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.intents import RescueIntent
+from backends.journal.store import JournalEntry
+from backends.model import commands
+from backends.model.change import Hold
+from backends.model.cluster import Cluster, Fencing, Phase, VMState
+from backends.model.errors import Outdated, Refused, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.checks.bystanders import find_bystanders, plan_hold
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import SHOWN_WITHIN_S
+from backends.operations.states import require_vm, settled
+from backends.operations.supervising.rescue.location import (
+    ENDED_WITHIN_S,
+    FENCED_WITHIN_S,
+    is_pending,
+    locate_guest,
+    probe_commands,
+)
+
+
+def with_holds(
+    cluster: Cluster, vm: str, inner: Sequence[Command], holds: Sequence[Hold]
+) -> tuple[Command, ...]:
+    """Put these holds around the commands. A held VM that is migrating is probed too."""
+    migrating = [require_vm(cluster, hold.resource) for hold in holds if hold.migration]
+    return (
+        *(hold.begin(vm) for hold in holds),
+        *inner,
+        *(command for each in migrating for command in probe_commands(cluster, each)),
+        *(hold.end for hold in holds),
+    )
+
+
+def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
+    """Return the holds that any operation has set for this VM. Its rescue takes them over."""
+    trips = {each.vm: (each.source, each.target) for each in cluster.migrations}
+    return tuple(
+        Hold(record.resource, record.maintenance.before, trips.get(record.resource))
+        for record in cluster.records
+        if record.maintenance is not None and record.resource != record.cause == vm
+    )
+
+
+async def find_diverted(
+    backend: Backend, rescued: str, rescue: Sequence[Command]
+) -> tuple[Hold, ...]:
+    """Holds for the VMs that are on their way to a node where they cannot stay after these
+    commands. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    names = [vm.id for vm in cluster.vms if is_down(vm) or vm.state is VMState.STOPPING]
+    names += (each.vm for each in cluster.migrations if each.phase is Phase.COPYING)
+    names = [name for name in names if name != rescued]
+    if not names:
+        return ()
+    answers = await asyncio.gather(backend.simulate(()), backend.simulate(rescue))
+    due, later = ({a.resource: a.target for a in each if not a.is_blocked} for each in answers)
+    diverted = (name for name in names if due.get(name) not in (None, later.get(name)))
+    return tuple(filter(None, (plan_hold(cluster, name) for name in diverted)))
+
+
+def recorded_holds(entry: JournalEntry) -> list[Hold]:
+    return list({hold.resource: hold for note in entry.notes for hold in note.holds}.values())
+
+
+def record_holds(entry: JournalEntry, holds: Sequence[Hold]) -> None:
+    if new := tuple(hold for hold in holds if hold not in recorded_holds(entry)):
+        entry.note(Stage.PREPARING, f"holding {all_of(hold.resource for hold in new)}", holds=new)
+
+
+async def begin_holds(run: Run, vm: str) -> None:
+    """Put the recorded bystanders into maintenance."""
+    for hold in recorded_holds(run.entry):
+        await run.during_copy(hold.begin(vm), Stage.PREPARING)
+
+
+async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
+    """Hold what a probe of the VM would disturb now. Raises `WorkflowFailed` if that is not enough
+    to keep all guests running."""
+    cluster, name = run.cluster, intent.vm
+    probes = probe_commands(cluster, require_vm(cluster, name))
+
+    def until_release(holds: Sequence[Hold]) -> list[Command]:
+        ends = {hold.end for hold in holds}
+        return [each for each in with_holds(cluster, name, probes, holds) if each not in ends]
+
+    bystanders = await find_bystanders(run.backend, name, until_release, holds_migrations=True)
+    if stopped := _unconfirmed_stops(cluster, intent, bystanders.actions):
+        if not _is_all_fenced(run.cluster):
+            raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
+        raise WorkflowFailed(
+            f"{name} stays in maintenance mode: to probe it would stop {stopped}",
+            fix=f"put {stopped} into maintenance mode; vmferry finishes this at its next start",
+        )
+    known = {hold.resource for hold in recorded_holds(run.entry)}
+    inherited = (hold for hold in find_holds(cluster, name) if hold.resource not in known)
+    record_holds(run.entry, (*inherited, *bystanders.holds))
+    await begin_holds(run, name)
+
+
+def find_arrived(run: Run, intent: RescueIntent) -> Iterator[Hold]:
+    """Yield holds for the companions that have gone ahead to the VM's target. If they had to leave
+    it while the VM is guarded, Pacemaker would stop them."""
+    safeguard = run.safeguards.of(intent.vm)
+    for name in sorted(run.safeguards.tied.intersection(safeguard.dependents if safeguard else ())):
+        trip, vm = run.cluster.migration(name), run.cluster.vm(name)
+        is_arriving = trip is not None and trip.phase in (Phase.SWITCHING, Phase.STOPPING)
+        if is_arriving or (vm is not None and vm.node == intent.target):
+            yield from filter(None, [plan_hold(run.cluster, name)])
+
+
+async def locate_bystanders(
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing]
+) -> None:
+    """Let the migrations of held VMs end, and have Pacemaker probe where these run."""
+    for hold in recorded_holds(run.entry):
+        late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
+        if (trip := (late.source, late.target) if late else hold.migration) is None:
+            continue
+        what = f"the end of the migration of {hold.resource}"
+        vm = await run.until_vm(
+            hold.resource, lambda vm: not is_pending(vm), what, within_s=ENDED_WITHIN_S
+        )
+        source, target = trip
+        theirs = replace(intent, vm=vm.id, source=source, target=target, calls=calls(vm))
+        await locate_guest(run, theirs, fenced_before, ends=False)
+
+
+async def end_holds(run: Run, intent: RescueIntent) -> None:
+    """End each hold whose end endangers no guest, and wait for the migrations that follow."""
+    if remaining_holds(run):  # Pacemaker starts nothing before that
+        await run.until(_is_all_fenced, within_s=FENCED_WITHIN_S)
+    while any([await _end_hold(run, intent, hold) for hold in remaining_holds(run)]):
+        pass
+
+
+async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
+    actions: Sequence[Action] = ()
+
+    async def simulate() -> Sequence[Action]:
+        nonlocal actions
+        actions = await run.allowing((intent.vm, *intent.confirmed)).require_release([hold])
+        return actions
+
+    try:
+        await run.after_copy(hold.end, Stage.RELEASING, check=simulate)
+    except Refused as error:
+        run.say(Stage.RELEASING, f"{hold.resource} has to wait: {error.what}")
+        return False
+    is_over = partial(_is_released, run, hold)
+    if not await run.until(is_over, within_s=SHOWN_WITHIN_S):
+        raise WorkflowFailed(f"{hold.resource} is still in maintenance mode after {hold.end.name}")
+    if actions:
+        await settled(run.backend, {action.primitive for action in actions})
+    return True
+
+
+def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
+    """Raises `WorkflowFailed`, which names what is left in maintenance. `problem`: why the rescued
+    VM is, too."""
+    holds = remaining_holds(run)
+    if not holds:
+        return
+    names = all_of(hold.resource for hold in holds)
+    run.entry.close("left in maintenance")
+    left = f"the maintenance mode of {names} was not ended, because that would endanger a guest"
+    if problem:
+        raise WorkflowFailed(f"{problem}; {left}", fix=advise_recovery(intent.vm))
+    ends = " and ".join(str(hold.end) for hold in holds)
+    raise WorkflowFailed(left, fix=f"once that is safe, run: {ends}")
+
+
+def advise_recovery(vm: str) -> str:
+    """Say how to end a guard. Without a new probe, Pacemaker might start the guest twice."""
+    return f"fix the cause, then run `vmferry abort {vm}`"
+
+
+def remaining_holds(run: Run) -> list[Hold]:
+    return [hold for hold in recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)]
+
+
+def _is_all_fenced(cluster: Cluster) -> bool:
+    return not any(node.unclean for node in cluster.nodes)
+
+
+def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
+    resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
+    value = resource.own_maintenance if resource else None
+    if value != "true":
+        return value != commands.HELD
+    # Colleagues write this spelling. So did earlier releases, the first of them without a record.
+    is_recorded = any(r.resource == hold.resource and r.maintenance for r in cluster.records)
+    return not is_recorded and run.entry.intent.run is not None
+
+
+def _unconfirmed_stops(cluster: Cluster, intent: RescueIntent, actions: Sequence[Action]) -> str:
+    allowed = {intent.vm, *intent.confirmed}
+    return ", ".join(vm for vm in stopped_guests(cluster, actions) if vm not in allowed)

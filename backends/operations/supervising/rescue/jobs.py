@@ -1,0 +1,151 @@
+"""Find out which job libvirt runs on a domain, and end or tune it if it is a migration.
+
+A domain has one job at a time. `virsh domjobabort` ends that job, whatever it is. If a migration
+waits for a backup, this ends the backup, and the migration begins (libvirt 9.0).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+
+from msgspec import Struct
+
+from backends.analysis.op_history import last_operation
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import CommandFailed, Refused, TimedOut, Unreachable, WorkflowFailed
+from backends.model.findings import Probe
+from backends.model.plan import Command
+from backends.model.text import with_reason
+from backends.operations.progress import ProgressCallback, Stage
+from backends.operations.sending.run import Run, start_run
+from backends.operations.states import require_vm
+
+MIGRATION_OUT = "Outgoing migration"
+NONE = "None"
+NO_DOMAIN = "failed to get domain"
+"""What virsh prints if the domain is not on that node."""
+ASK_AGAIN_S = 1.0
+ABORT_AGAIN_S = 3.0
+"""How long a job may outlast an abort that libvirt has accepted, before it gets another."""
+REPORT_EVERY_S = 15.0
+OVERDUE_S = 300.0
+"""How long Pacemaker may report `migrate_to` as pending beyond its timeout, as during a fencing."""
+_LINE = re.compile(r"^(Job type|Operation|Data remaining):\s*(.*?)\s*$", re.MULTILINE)
+
+
+class Job(Struct, frozen=True):
+    """`kind`: the name that `virsh domjobinfo` gives it; `None` if there was no answer, and `error`
+    says why."""
+
+    kind: str | None
+    error: str = ""
+    remaining: str | None = None
+    """The data that is still to be sent, such as `1.5 GiB`."""
+
+
+async def ask_job(backend: Backend, node: str, domain: str) -> Job:
+    """Return the domain's job on that node. The request takes the same path as an abort."""
+    probe = Probe.of(f"job {domain}", *commands.VIRSH, "domjobinfo", domain)
+    facts = await backend.collect(node, [probe])
+    if facts.error is not None:
+        return Job(None, facts.error)
+    output = facts.outputs.get(probe.name)
+    if output is None or not output.answered:
+        return Job(None, "virsh gave no answer in time")
+    found = dict(_LINE.findall(output.stdout))
+    if not output.ok or "Job type" not in found:
+        said = " ".join(output.stderr.split())
+        return Job(None, said or f"virsh exited with {output.exit_status}")
+    if found["Job type"] == NONE:
+        return Job(NONE)
+    return Job(found.get("Operation", MIGRATION_OUT), remaining=found.get("Data remaining"))
+
+
+async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
+    """Raise `Refused` if libvirt on the source does not answer this login."""
+    job = await ask_job(backend, source, vm.domain or vm.id)
+    if vm.domain is not None and NO_DOMAIN in job.error:
+        raise Refused("the guest has already switched over: let the migration finish")
+    if job.kind is None:
+        raise Refused(
+            (
+                f"virsh on {source} does not show the migration of {vm.id}, so it could not be "
+                f"cancelled there: {job.error}"
+            ),
+            fix="log in as root or use --sudo; nothing was changed",
+        )
+
+
+async def end_copy(run: Run, vm: VM, source: str) -> None:
+    """Abort the migration out of `source` as soon as libvirt has begun it, and again until it has
+    ended. Raises `WorkflowFailed` if the migration is still pending long after its timeout."""
+    run, said, said_at = run.about(vm.id), "", 0.0
+    end = time.monotonic() + (vm.migrate_to_timeout_s or 0) + run.backend.limit_s(OVERDUE_S)
+    was_seen = was_accepted = False
+
+    def has_ended(cluster: Cluster) -> bool:
+        return not is_copying(require_vm(cluster, vm.id), source)
+
+    while not has_ended(run.cluster):
+        if time.monotonic() > end:
+            raise WorkflowFailed(
+                f"the migration of {vm.id} could not be aborted, and is pending beyond its timeout",
+                fix=f"check Pacemaker and libvirt on {source}, then run `vmferry abort {vm.id}`",
+            )
+        job = await ask_job(run.backend, source, vm.domain or vm.id)
+        if job.kind == MIGRATION_OUT:
+            was_seen = True
+            was_accepted = await abort_job(run, vm, source)
+            if was_accepted and await run.until(has_ended, within_s=ABORT_AGAIN_S):
+                return
+        elif was_accepted or (was_seen and job.kind is not None):
+            return  # Pacemaker has yet to notice the end.
+        else:
+            text, now = _waiting(vm, source, job), time.monotonic()
+            if text != said or now > said_at + REPORT_EVERY_S:
+                run.say(Stage.ABORTING, text)
+                said, said_at = text, now
+        await asyncio.sleep(ASK_AGAIN_S)
+        await run.backend.refresh()
+
+
+async def abort_job(run: Run, vm: VM, source: str) -> bool:
+    """Abort the domain's job, which the caller has just seen to be an outgoing migration. Return
+    whether libvirt has accepted that. If not, the job may have ended by itself, or still run."""
+    try:
+        await run.on_node(commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
+    except (CommandFailed, TimedOut, Unreachable) as error:
+        run.say(Stage.ABORTING, with_reason("libvirt has not confirmed the abort", error.what))
+        return False
+    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    return True
+
+
+def _waiting(vm: VM, source: str, job: Job) -> str:
+    if job.kind is None:
+        return f"libvirt on {source} does not answer; trying again: {job.error}"
+    if job.kind == NONE:
+        return f"libvirt has not started the migration of {vm.id} yet"
+    return (
+        f"{source} has another job on {vm.id} ({job.kind}), which vmferry does not touch: waiting"
+    )
+
+
+def is_copying(vm: VM, source: str) -> bool:
+    """Return whether Pacemaker waits for the end of a migration from that node."""
+    last = last_operation(vm, source)
+    return last is not None and last.task == "migrate_to" and last.pending
+
+
+async def tune_migration(
+    backend: Backend, journal: Journal, vm: str, command: Command, report: ProgressCallback
+) -> None:
+    """Change a limit of this VM's migration. Raises `Refused` and what `Writer.send` raises."""
+    async with start_run(backend, journal, report) as run:
+        await run.about(vm).on_node(command, Stage.PREPARING)
+        run.about(vm).say(Stage.DONE, f"done: {command.purpose}")

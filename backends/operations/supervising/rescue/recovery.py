@@ -1,0 +1,133 @@
+"""Recover a protected VM after its migration has failed, without being asked again.
+
+What made the VM migrate may still be there: a standby, a ban, or a node that it prefers. Pacemaker
+would then try again as soon as the VM is recovered, and fail again. So it is first held where it
+is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.op_history import failed_migration, runs_on_after_failure
+from backends.analysis.stops import stopped_guests
+from backends.journal.intents import SupervisionIntent
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.failures import cite
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.replace import replace
+from backends.operations.progress import Progress, Stage, note
+from backends.operations.sending.run import Run
+from backends.operations.states import is_calm, require_node, require_vm, settled
+from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
+from backends.operations.supervising.rescue.run import list_causes, rescue, steps
+
+
+def is_protected(journal: Journal, cluster: Cluster, vm: str) -> bool:
+    """Whether the operator has confirmed that this VM is recovered if its migration fails."""
+    return any(
+        isinstance(intent, SupervisionIntent) and any(each.vm == vm for each in intent.protected)
+        for _, intent in journal.unfinished(cluster)
+    )
+
+
+def blocking_migration(vm: VM) -> Operation | None:
+    """The `migrate_to` of the migration whose failure blocks the VM. In maintenance, somebody is
+    already taking care of it."""
+    return failed_migration(vm) if vm.state is VMState.BLOCKED and not vm.maintenance else None
+
+
+async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
+    """Hand the blocked VM back to Pacemaker. Returns the error for the operator, which has the
+    state of the guest, then one cause. `run`: with the entry that has moved it."""
+    backend, run = run.backend, run.about(vm.id).allowing(())
+    reason = f" ({cite(failed.exit_reason, vm.id)})" if failed.exit_reason else ""
+    what = f"the migration of {vm.id} to {failed.target} failed{reason}"
+    if failed.succeeded and runs_on_after_failure(vm) == failed.target:
+        what = f"{vm.id} reached {failed.target}, but its health check failed"
+    why = f"`vmferry why {vm.id}` shows the cause"
+    run.say(Stage.GUARDING, f"{what}: recovering it")
+
+    def report_step(progress: Progress) -> None:
+        is_last = progress.stage is Stage.DONE
+        run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
+
+    died = await has_died(backend, vm)
+    is_anchored = False
+
+    async def hand_back() -> None:
+        nonlocal is_anchored
+        now = require_vm(backend.cluster, vm.id)
+        may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
+        if may_leave and (anchor := await _choose_anchor(run, now, failed.node)):
+            run.say(
+                Stage.CLEARING, f"to keep {vm.id} on {failed.node}, vmferry will {anchor.purpose}"
+            )
+            await run.change(anchor, Stage.CLEARING)
+            is_anchored = True
+            kept = f"to keep {vm.id} on {failed.node}, vmferry had to {anchor.purpose}"
+            run.report(note(vm.id, kept))
+            await settled(backend, [each.id for each in backend.cluster.vms])
+        await rescue(replace(run, report=report_step), vm.id, RescueMode.RECOVER, unasked=True)
+
+    try:
+        try:
+            await hand_back()
+        except Refused:
+            await backend.refresh()
+            await run.until(is_calm, within_s=FENCED_WITHIN_S)
+            await hand_back()
+        await settled(backend, [vm.id])  # after a failed arrival it may migrate on
+    except VmferryError as error:
+        if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
+            return WorkflowFailed(
+                f"{vm.id} stays blocked after its migration failed; {error.text}",
+                fix=f"fix the cause, then `vmferry abort {vm.id}` recovers it",
+            )
+        if died:
+            what = f"{what}, and its guest has died"
+        return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why)
+    if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
+        return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
+    return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
+
+
+async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
+    """Return the command that keeps the recovered VM on its source; `None` if it stays anyway, or
+    has to follow a companion by a second migration. Raises `Refused` if no command keeps it."""
+    backend, cluster = run.backend, run.cluster
+    recovery = steps(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
+
+    def leaves(action: Action) -> bool:
+        return action.resource == vm.id and action.target != source
+
+    planned = [*filter(leaves, await backend.simulate(recovery))]
+    retractions = list(_list_retractions(run, vm.id, source))
+    if not planned:
+        return next(iter(retractions), None)
+    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
+    for anchor in (*retractions, commands.permanent(commands.add_constraint(pin))):
+        actions = await backend.simulate((*recovery, anchor))
+        if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
+            return anchor
+    if vm.id in run.safeguards.tied and all(each.kind is ActionKind.MIGRATE for each in planned):
+        return None
+    raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
+
+
+def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
+    """Yield the commands that revert a standby or a ban which this operation has set."""
+    cluster = run.cluster
+    node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
+    lift_ban = replace(commands.clear_move(vm, source), purpose=f"lift its ban from {source}")
+    for is_in_force, cause, anchor in (
+        (node.standby, commands.standby(source, on=True), commands.delete_standby(source)),
+        (any(ban.node == source for ban in bans), commands.ban(vm, source), lift_ban),
+    ):
+        if is_in_force and run.has_sent(cause):
+            yield anchor

@@ -1,0 +1,335 @@
+"""Keep a guest running when its migration must end, or has failed.
+
+If a migration fails or times out, Pacemaker stops the guest on both nodes and starts it again. The
+following order prevents this. It was found on real clusters: put the VM into maintenance, let the
+migration end, remove the constraint, have Pacemaker delete the VM's history and probe it again, ask
+the scheduler what it would do next, and end the maintenance only if that is nothing. The
+requirements of these steps are checked before the first one
+(`backends.analysis.preconditions`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.op_history import calls, failed_migration
+from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet, why_unsupported
+from backends.analysis.states import state_text
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.intents import MoveIntent, RescueIntent
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.change import Hold
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    ConstraintKind,
+    NodeState,
+    Phase,
+    VMState,
+)
+from backends.model.errors import Refused, TimedOut
+from backends.model.plan import Action, Command
+from backends.model.record import ABANDONED_AFTER_S, Life
+from backends.model.replace import replace
+from backends.operations.checks.bystanders import find_bystanders
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import list_stuck_migrations, require_vm
+from backends.operations.supervising.rescue.ending import (
+    RELEASED_WITHIN_S,
+    RescueMode,
+    find_guard,
+    finish_rescue,
+    is_stable,
+    list_clearing,
+    list_group_clearing,
+    list_removable,
+)
+from backends.operations.supervising.rescue.holds import (
+    find_diverted,
+    find_holds,
+    record_holds,
+    with_holds,
+)
+from backends.operations.supervising.rescue.jobs import (
+    MIGRATION_OUT,
+    abort_job,
+    ask_job,
+    end_copy,
+    require_job_control,
+)
+from backends.operations.supervising.rescue.location import (
+    PROBED_WITHIN_S,
+    probe_commands,
+    skip_due_stops,
+)
+
+Causes = tuple[Constraint, ...] | None
+"""See `RescueIntent.earlier` and `RescueIntent.shown`. Without both, `plan_rescue` chooses."""
+
+
+def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
+    """Return why the VM cannot be rescued in this mode now; `None` if it can."""
+    cluster = backend.cluster
+    migration = cluster.migration(vm.id)
+    if (reason := why_unsupported(cluster)) is not None:
+        return reason
+    if cluster.stale_pacemaker() is not None:
+        return "Pacemaker does not answer on any node"
+    if any(each.resource == vm.id and each.is_of_release for each in cluster.records):
+        return f"{vm.id} is half removed from the cluster: `vmferry release {vm.id}` finishes that"
+    if way is RescueMode.RECOVER:
+        failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
+        is_due = failed or is_left_in_maintenance(cluster, vm)
+        return _unmet(cluster, vm, way) if is_due else f"{vm.id} {state_text(vm)}"
+    if migration is None:
+        return f"{vm.id} is not being migrated"
+    if migration.phase in (Phase.REQUESTED, Phase.WAITING):
+        return f"the migration of {vm.id} has not started yet: abort it once it has"
+    if migration.phase is not Phase.COPYING:
+        return f"the guest has already switched over ({migration.phase.value}): let it finish"
+    source = cluster.node(migration.source)
+    ends = way in (RescueMode.ABORT, RescueMode.CUT)
+    if ends and source is not None and source.state is NodeState.STANDBY:
+        return (
+            f"{source.name} is in standby: Pacemaker would migrate {vm.id} again at once; "
+            f"let it arrive, then run `vmferry unstandby {source.name}` and move it back"
+        )
+    return _unmet(cluster, vm, way)
+
+
+def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
+    return next(map(str, unmet(cluster, vm, Workflow(way.value))), None)
+
+
+def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM's maintenance mode is abandoned, with no migration left to abort."""
+    guard = find_guard(cluster, vm.id)
+    if vm.maintenance and vm.id in list_stuck_migrations(cluster):
+        return guard is None or guard.is_abandoned
+    return guard is not None and guard.is_abandoned and cluster.migration(vm.id) is None
+
+
+def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
+    """Return whether a running operation has put the VM into maintenance, and will end that."""
+    if (guard := find_guard(cluster, vm.id)) is not None:
+        return guard.cause == vm.id and guard.life is not Life.ABANDONED
+    return vm.own_maintenance is not None and any(
+        isinstance(intent, RescueIntent | MoveIntent)
+        and intent.vm == vm.id
+        and intent.maintenance != vm.own_maintenance
+        for _, intent in journal.unfinished(cluster)
+    )
+
+
+def effective_mode(journal: Journal, cluster: Cluster, vm: VM, way: RescueMode) -> RescueMode:
+    """Return the mode that fits the VM's state. Aborting a guarded VM only ends the migration
+    (`CUT`), because the guard ends the maintenance mode. An abandoned VM is recovered."""
+    if way is RescueMode.ABORT and is_left_in_maintenance(cluster, vm):
+        return RescueMode.RECOVER
+    return RescueMode.CUT if way is RescueMode.ABORT and is_guarded(journal, cluster, vm) else way
+
+
+def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
+    """Build the intent of a rescue. The VM keeps its constraints unless it has a migration, a
+    failed migration or the record of a move."""
+    migration, failed = cluster.migration(vm.id), failed_migration(vm)
+    moves = (each.prefers for each in cluster.records if each.resource == vm.id and each.prefers)
+    source, target = (failed.node, failed.target) if failed else (vm.node, next(moves, None))
+    if migration is not None:
+        source, target = migration.source, migration.target
+    guard = find_guard(cluster, vm.id)
+    return RescueIntent(
+        kind=way.value,
+        vm=vm.id,
+        source=source,
+        target=target,
+        keep=not (migration or failed or target),
+        calls=calls(vm),
+        maintenance=guard.maintenance.before if guard and guard.maintenance else vm.own_maintenance,
+    )
+
+
+def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
+    """Return the constraints that an automatic rescue may remove: the preference for the target,
+    and a ban from the source if this operation has set it."""
+    intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
+
+    def is_cause(each: Constraint) -> bool:
+        if each.kind is ConstraintKind.PREFER:
+            return each.node == intent.target
+        return each.node == intent.source and run.has_sent(commands.ban(each.vm, each.node or ""))
+
+    return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
+
+
+def steps(
+    cluster: Cluster,
+    vm: VM,
+    way: RescueMode,
+    holds: Sequence[Hold] = (),
+    earlier: Causes = None,
+    shown: Causes = None,
+) -> tuple[Command, ...]:
+    """Return the commands that will be sent, in order, to be shown to the operator."""
+    intent = replace(make_intent(cluster, vm, way), earlier=earlier, shown=shown)
+    abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
+    if way is RescueMode.CUT:
+        return (abort,)
+    inner = (
+        *([abort] if way is RescueMode.ABORT else ()),
+        *skip_due_stops(cluster),
+        *list_clearing(intent, cluster),
+        *probe_commands(cluster, vm),
+    )
+    return (
+        commands.hold(vm.id, vm.id),
+        *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
+        *list_group_clearing(intent, cluster),
+        commands.release(vm.id, intent.maintenance),
+    )
+
+
+class RescuePlan(Struct, frozen=True):
+    commands: tuple[Command, ...]
+    actions: tuple[Action, ...] = ()
+    """What Pacemaker would do to other resources, meanwhile or afterwards."""
+    stopped: tuple[str, ...] = ()
+    """The other VMs whose guests it would stop, such as those that had made room for this one."""
+    held: tuple[Hold, ...] = ()
+    objection: str | None = None
+    shown: Causes = None
+
+
+async def plan_rescue(
+    backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None, shown: Causes = None
+) -> RescuePlan:
+    """Return the commands of a rescue, with those that keep bystanders running, and what they
+    cause.
+
+    Raises what `Backend.simulate` raises.
+    """
+    cluster = backend.cluster
+    if earlier is None and shown is None:
+        shown = list_removable(make_intent(cluster, vm, way), cluster)
+    plain = steps(cluster, vm, way, earlier=earlier, shown=shown)
+    if way is RescueMode.CUT:
+        return RescuePlan(plain)
+    diverted = await find_diverted(backend, vm.id, plain) if way is not RescueMode.GUARD else ()
+    diverted = tuple(each for each in diverted if each.migration or way is RescueMode.ABORT)
+
+    def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
+        return steps(cluster, vm, way, [*dict.fromkeys((*diverted, *holds))], earlier, shown)
+
+    bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)
+    sent = commands_with(bystanders.holds)
+    others = tuple(action for action in bystanders.actions if action.resource != vm.id)
+    # One that is still shutting down may have begun its start before it is held.
+    restarting = (hold.resource for hold in diverted if hold.migration is None)
+    racing = (name for name in restarting if require_vm(cluster, name).nodes)
+    names = dict.fromkeys((*stopped_guests(cluster, others), *racing))
+    stopped = tuple(name for name in names if name != vm.id)
+    own = [action for action in bystanders.actions if action.resource == vm.id]
+    reason = _explain_futile_abort(vm, own) if own and way is RescueMode.ABORT else None
+    held = (*find_holds(cluster, vm.id), *diverted, *bystanders.holds)
+    return RescuePlan(sent, others, stopped, held, reason, shown)
+
+
+async def rescue(
+    run: Run,
+    vm_id: str,
+    way: RescueMode,
+    confirmed: Collection[str] = (),
+    *,
+    keep: bool = False,
+    unasked: bool = False,
+    shown: Causes = None,
+) -> None:
+    """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
+
+    `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
+    the constraints of the VM. `shown`: the constraints that the confirmed plan removes.
+    `unasked`: there was no plan, so those of `list_causes` are removed. Raises `Refused` before
+    anything was sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    """
+    backend, run = run.backend, run.about(vm_id)
+    vm = require_vm(await backend.wait_for_answer(), vm_id)
+    way = effective_mode(run.journal, run.cluster, vm, way)
+    if reason := objection(backend, vm, way):
+        raise Refused(reason)
+    intent = make_intent(run.cluster, vm, way)
+    if Need.JOB in NEEDED[Workflow(way.value)]:
+        await require_job_control(backend, vm, intent.source or "")
+    if way is RescueMode.CUT:
+        await _cut(run, vm, intent.source or "")
+        return
+    if is_guarded(run.journal, run.cluster, vm):
+        source = intent.source if way is RescueMode.RECOVER else None
+        if source and (await ask_job(backend, source, vm.domain or vm.id)).kind == MIGRATION_OUT:
+            # The job has outlasted `migrate_to`, and the guard waits for its end.
+            await abort_job(run, vm, source)
+            await _cut(run, vm, source)
+            return
+        guard = find_guard(run.cluster, vm_id)
+        raise Refused(
+            f"{vm_id} is already guarded{f' by {guard.by}' if guard else ''}, and stays in "
+            "maintenance mode until that has ended",
+            fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
+        )
+    earlier = list_causes(run, vm) if unasked else ()
+    try:
+        plan = await plan_rescue(backend, vm, way, earlier, shown)
+    except TimedOut:
+        if way is not RescueMode.GUARD:
+            raise
+        plan = RescuePlan((commands.hold(vm_id, vm_id),))  # each later step asks for itself
+    if plan.objection is not None:
+        removable = list_removable(intent, run.cluster)
+        if shown is not None and (new := [each.id for each in removable if each not in shown]):
+            raise Refused(
+                f"somebody has set {', '.join(new)} since the plan, so {vm_id} would migrate again",
+                fix="review the new plan; nothing was changed",
+            )
+        raise Refused(plan.objection)
+    if unconfirmed := [name for name in plan.stopped if name not in confirmed]:
+        raise Refused(
+            f"Pacemaker would stop {', '.join(unconfirmed)} because of it, which was not confirmed",
+            fix="review the new plan; nothing was changed",
+        )
+    await run.require_permission(plan.commands)
+    accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
+    intent = replace(
+        intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier, shown=shown
+    )
+    with run.begin(intent) as part:
+        record_holds(part.entry, plan.held)
+        await finish_rescue(part, replace(intent, at=part.entry.intent.at))
+
+
+def _explain_futile_abort(vm: VM, planned: Sequence[Action]) -> str:
+    """Explain why an abort is refused if Pacemaker would move the VM again at once."""
+    return (
+        f"after the abort Pacemaker would immediately {' and '.join(map(str, planned))}: it "
+        f"prefers {vm.id} there even without a move. Before you abort the next migration, give "
+        f"{vm.id} a location constraint for its node, or more stickiness"
+    )
+
+
+async def _cut(run: Run, vm: VM, source: str) -> None:
+    """End the memory copy of a guarded VM, and wait until its guard has ended the maintenance. This
+    is a single command, so it has no journal entry; the guard has one."""
+    await end_copy(run, vm, source)
+    run.say(Stage.FOLLOWING, f"waiting until {vm.id} is out of maintenance mode")
+    now = await run.until_vm(
+        vm.id,
+        lambda now: now.own_maintenance != vm.own_maintenance and is_stable(now),
+        "its guard to end maintenance mode",
+        within_s=PROBED_WITHIN_S + RELEASED_WITHIN_S,
+        idle=True,
+    )
+    run.say(Stage.DONE, f"{vm.id} is on {now.node}; its guest was not restarted")

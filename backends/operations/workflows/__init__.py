@@ -1,0 +1,1 @@
+"""The operations that an operator can ask for. Each drafts a proposal, and has its own steps."""

@@ -1,0 +1,157 @@
+"""Where a domain is, where it could run, and where its definition has to be written. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Collection, Iterator, Mapping
+
+from backends.doctor.advice import in_words
+from backends.doctor.checks.guest.tpm import ATTRIBUTE
+from backends.doctor.checks.storage.paths import PathInfo
+from backends.doctor.checks.storage.providers import filesystem
+from backends.doctor.context import CheckContext
+from backends.doctor.resources import CibResources
+from backends.domain.update import keep_tpm, update_definition
+from backends.model import commands
+from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.commands import LIBVIRT_FOLDER
+from backends.model.errors import Refused, Unknown
+from backends.model.findings import Code, Topic
+from backends.model.impact import Start
+from backends.model.plan import Command
+from backends.model.text import all_of, some_of
+from backends.operations.workflows.adoption.resource import Draft
+from backends.operations.workflows.adoption.survey import Presence, identify
+from backends.operations.workflows.fixes.shortcomings import Fitting
+from backends.pacemaker.secrets import redact_xml
+
+
+def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> str:
+    """The node where it runs, or whose definition counts. Raises `Unknown` and `Refused`."""
+    domain, wanted = draft.domain, draft.wishes.node
+    running = [node for node, there in found.items() if there.is_running]
+    known = {node: there.xml for node, there in found.items() if there.xml}
+    if running[1:]:
+        what = f"{domain} runs twice, on {all_of(running)}"
+        raise Refused(what, fix="two copies of a guest destroy its disk: end one of them")
+    if not known:
+        others = some_of([each.name for node in cluster.nodes for each in node.unmanaged_domains])
+        fix = f"these run without a resource: {others}" if others else "see `virsh list --all`"
+        raise Unknown(f"no node has a domain {domain!r}", fix=fix)
+    if len({*map(identify, known.values())}) > 1:
+        what = f"{all_of(known)} have different domains with the name {domain}"
+        raise Refused(what, fix="rename or undefine those that are not meant")
+    homes = [node for node in running or known if wanted in (None, node)]
+    if not homes:
+        raise Refused(f"libvirt has {domain} on {all_of(running or known)}, not on {wanted}")
+    if len({known[node] for node in homes}) > 1:
+        raise Refused(f"{all_of(homes)} define {domain} differently", fix="choose one: --from")
+    for vm in cluster.vms:
+        if vm.domain is None and {*running} & {*vm.nodes}:
+            raise Refused(f"{domain} may belong to {vm.id}, whose definition could not be read")
+    return homes[0]
+
+
+def list_excluded(
+    cluster: Cluster, configuration: CibResources, draft: Draft, found: Collection[str]
+) -> Iterator[tuple[str, str]]:
+    """The nodes that get no definition, each with the reason. `found`: those with libvirt."""
+    barred = [configuration.barred.get(each.id, ()) for each in draft.peers]
+    for node in cluster.nodes:
+        if node.kind is NodeKind.GUEST:
+            yield node.name, "it is a guest itself"
+        elif node.state in LOST:
+            yield node.name, "it is offline, and does not get the definition"
+        elif node.name not in found:
+            yield node.name, "libvirt is not installed there"
+        elif barred and all(node.name in each for each in barred):
+            yield node.name, "the other VMs may not run there either"
+
+
+def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, str]]:
+    """The nodes on which it could not even start, each with the reason. Raises `Refused` if that is
+    not known."""
+    for each in fitting.report.unchecked.affecting(name):
+        if each.doubts_storage or (
+            each.code is Code.NO_ANSWER and each.node in fitting.context.nodes
+        ):
+            raise Refused(f"where it could run is not known: {in_words(each)}", fix="try again")
+    faults = [
+        each
+        for each in fitting.report.affecting(name)
+        if each.hinders and each.impact.start is not Start.WORKS and not each.live_only
+        if not each.passes and each.topic is not Topic.MEMORY  # a ban would outlast these
+        if not any(fix.command for fix in each.fixes)
+    ]
+    for node in fitting.context.cluster.nodes:
+        for each in faults if node.name in fitting.context.targets(name) else ():
+            is_started_later = node.standby and fitting.constraints and each.node == node.name
+            if each.affects_start(name, home, node.name) and (
+                each.loses_data or not is_started_later
+            ):
+                yield node.name, each.seen
+                break
+
+
+def _complete_definition(there: Presence) -> str:
+    return keep_tpm(update_definition(there.xml, there.live_xml))
+
+
+def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Command]:
+    """Yield the updates of libvirt's own definitions. The agent's undefine goes by these, and
+    only a definition keeps the TPM of a guest that was started without `persistent_state`."""
+    for node, there in found.items():
+        if (xml := _complete_definition(there)) == there.xml:
+            continue
+        keeps_tpm = keep_tpm(there.xml) != there.xml
+        if keeps_tpm or there.is_defined:
+            if posixpath.dirname(draft.path) == LIBVIRT_FOLDER:
+                what = f"updating libvirt's definition on {node} would change {draft.path}"
+                raise Refused(what, fix="name a file in another folder with --definition")
+            how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "as it runs"
+            yield commands.define_xml(draft.domain, node, xml, how=how)
+
+
+def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
+    """Raise `Refused` if the guest would lose something by a start from this existing file."""
+    lacks = there.list_lacks(xml, draft.path)
+    if keep_tpm(xml) != xml:
+        lacks.append(f"the TPM's <backend> lacks {ATTRIBUTE} in {draft.path}")
+    if lacks:
+        is_own = posixpath.dirname(draft.path) == LIBVIRT_FOLDER
+        how = f"with `virsh edit {draft.domain}`" if is_own else "on every node"
+        raise Refused(
+            f"{draft.domain} would lose state at a restart: {'; '.join(lacks)}",
+            fix=f"correct the file {how}, or name a new file with --definition",
+        )
+
+
+def list_files(
+    context: CheckContext, draft: Draft, found: Mapping[str, Presence], home: str
+) -> tuple[Command, ...]:
+    """Return the writes of the config file. An existing file with other content is used only if
+    it is of this domain, and the operator has named it. Raises `Refused`."""
+    path, there = draft.path, found[home]
+    is_trusted = draft.wishes.definition or posixpath.dirname(path) == LIBVIRT_FOLDER
+    is_same = identify(there.file) == identify(there.xml)
+    xml = _complete_definition(there)
+    if there.file and is_trusted and is_same:
+        xml = there.file
+        _require_complete(draft, xml, there)
+    if others := [node for node, each in found.items() if each.file not in (None, xml)]:
+        keep = f"--definition {path} uses it as it is; or " if is_same and not is_trusted else ""
+        raise Refused(
+            f"{path} exists on {all_of(others)} with another content, and is not overwritten",
+            fix=f"{keep}move it away, or name another file with --definition",
+        )
+    nodes = [node for node, each in found.items() if each.file is None]
+    if mount := filesystem(context, PathInfo(path)):  # nothing is written below a mount point
+        state = context.cluster.resource(mount.id)
+        mounted = {node for node, _ in (state.roles if state else ())}
+        if home not in mounted:
+            raise Refused(
+                f"{path} is on {mount.id}, which {home} has not mounted", fix="use --definition"
+            )
+        nodes = [node for node in nodes if node in mounted]
+    has_secrets = redact_xml(xml) != xml
+    return tuple(commands.create_definition(path, xml, n, has_secrets=has_secrets) for n in nodes)

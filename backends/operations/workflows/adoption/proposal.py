@@ -1,0 +1,254 @@
+"""Proposes to put a domain under Pacemaker."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.doctor.checks.resource.fixes import set_operation
+from backends.doctor.resources import CibResources, parse_configuration
+from backends.domain.parser import parse_domain
+from backends.journal.intents import AdoptionIntent
+from backends.model import commands
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.cluster_shell import in_shell
+from backends.model.errors import Refused
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.text import all_of
+from backends.operations.checks.unmounts import add_killed_guests
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.states import require_node
+from backends.operations.workflows.adoption.agent import require_agent
+from backends.operations.workflows.adoption.places import (
+    find_home,
+    list_definitions,
+    list_excluded,
+    list_files,
+    list_unfit,
+)
+from backends.operations.workflows.adoption.resource import (
+    Draft,
+    Wishes,
+    choose_names,
+    create,
+    describe_resource,
+    draft_resource,
+    fold,
+    list_needs,
+)
+from backends.operations.workflows.adoption.run import (
+    ADOPTION,
+    Adoption,
+    require_unclaimed,
+    run_adoption,
+)
+from backends.operations.workflows.adoption.state import (
+    describe_remedy,
+    find_risks,
+    has_doubts,
+    list_losses,
+    require_no_resumption,
+)
+from backends.operations.workflows.adoption.survey import list_present, survey
+from backends.operations.workflows.adoption.utilization import derive_utilization
+from backends.operations.workflows.fixes.habits import list_peers
+from backends.operations.workflows.fixes.live_migration import why_harmful
+from backends.operations.workflows.fixes.shortcomings import Fitting, plan_fitting
+from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.xml import truth
+
+_STICKINESS = "10000"
+"""More than usual preferences, and less than the INFINITY of a move."""
+_RISKS = ("if Pacemaker's probes do not find the guest as planned, the resource is removed again",)
+_BY_HAND = "from now on Pacemaker starts it from that file: no `virsh start`, no `virsh edit`"
+
+
+async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Proposal[Adoption]:
+    """Raises `Unknown` and `Refused`."""
+    backend, cluster = context.backend, await context.backend.with_domains()
+    cib = await backend.configuration()
+    configuration = await run_in_thread(parse_configuration, cib, backend.agents)
+    draft = _begin_draft(cluster, configuration, domain, wishes)
+    found = await survey(backend, list_present(cluster), domain, draft.path)
+    name, home = draft.name, find_home(cluster, draft, found)
+    if (guest := parse_domain(found[home].live_xml or found[home].xml)) is None:
+        raise Refused(f"the definition of {domain} on {home} cannot be parsed")
+    intent = AdoptionIntent(
+        name=name,
+        domain=domain,
+        node=home,
+        is_running=found[home].is_running,
+        autostart=tuple(node for node, there in found.items() if there.autostarts),
+    )
+    _require_probes(cluster, intent)
+    limits = {n: why for n, why in list_excluded(cluster, configuration, draft, found) if n != home}
+    hosts = {node: there for node, there in found.items() if node not in limits}
+    needs_sizes = any(each.utilization for each in draft.peers)
+    sampled = await backend.settled() if needs_sizes else cluster
+    utilization = derive_utilization(sampled, draft.peers, guest)
+    bare = await run_in_thread(draft_resource, cib, backend.agents, draft, utilization.values)
+
+    async def examine() -> Fitting:
+        drafted = await run_in_thread(
+            edited, cib, (bare, *_locate(cluster, configuration, name, limits))
+        )
+        vm = VM(name, VMState.RUNNING, domain, home, (home,))
+        return await plan_fitting(backend, drafted, vm, wishes.like)
+
+    fitting = await examine()
+    without_agent = await require_agent(backend, fitting.context, intent, hosts)
+    require_no_resumption(fitting.report, intent)
+    if unfit := dict(list_unfit(fitting, name, home)):
+        limits |= unfit
+        fitting = await examine()
+    needs = list_needs(configuration, draft, fitting.constraints)
+    constraints = (*needs, *_locate(cluster, configuration, name, limits))
+    settings = (bare, *fitting.settings, *_insist(draft, intent, fitting))
+    for extra in ((), (commands.set_meta(name, "resource-stickiness", _STICKINESS),)):
+        primitive = await run_in_thread(fold, cib, name, (*settings, *extra))
+        actions = await _predict(backend, intent, (create(primitive), *constraints))
+        if not (moves := [each for each in actions if each.resource == name]):
+            break
+    edits = commands.together(
+        "create", (create(primitive), *constraints, commands.hold(name, name))
+    )
+    files = list_files(fitting.context, draft, hosts, home)
+    definitions, risks = tuple(list_definitions(draft, found)), find_risks(fitting.report, name)
+    plan = Adoption(
+        intent,
+        draft.path,
+        files,
+        edits,
+        tuple(limits.items()),
+        fitting.obstacle,
+        definitions,
+        found,
+    )
+    away = [n.name for n in cluster.nodes if n.state in LOST and n.kind is not NodeKind.GUEST]
+    proposal = Proposal(
+        context=context,
+        plan=plan,
+        run=run_adoption,
+        name=name,
+        title=f"Adopt {domain}",
+        label="Adopt",
+        doing=ADOPTION.describe(intent),
+        commands=plan.commands,
+        actions=actions,
+        version=cluster.version,
+        effects=(
+            *_describe_guest(cluster, plan),
+            *describe_actions(cluster, actions),
+            *map(Remark, (*describe_resource(primitive), *(each.purpose for each in needs))),
+            *map(Remark, _describe_nodes(plan)),
+            *fitting.remaining,
+            *describe_remedy(fitting, risks, intent, found[home]),
+        ),
+        losses=tuple(list_losses(name, risks)),
+        warnings=(*without_agent, *fitting.warnings, *utilization.warnings, _BY_HAND),
+        not_checked=(
+            *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
+            *fitting.not_checked,
+        ),
+        needs_unchecked=bool(away) or has_doubts(fitting.report, name),
+        risks=_RISKS,
+        refusal=f"Pacemaker would {moves[0]}" if moves else why_harmful(cluster, actions),
+    )
+    return await complete(proposal)
+
+
+def _begin_draft(
+    cluster: Cluster, configuration: CibResources, domain: str, wishes: Wishes
+) -> Draft:
+    peers = [each for each in list_peers(cluster, configuration) if wishes.like in (None, each.id)]
+    if wishes.like and not peers:
+        raise Refused(
+            f"{wishes.like} is no example: it is being changed, or has no definition file"
+        )
+    draft = choose_names(cluster, peers, domain, wishes)
+    require_unclaimed(cluster, draft.name, domain)
+    for each in configuration.resources.values():
+        if each.parameters.get("config") == draft.path:
+            raise Refused(f"{draft.path} belongs to {each.id}", fix="use --definition")
+    return draft
+
+
+def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
+    if cluster.startup_probes is not True:
+        what = "without enable-startup-probes, Pacemaker would not find a running guest"
+        enable = commands.set_option("enable-startup-probes", "true")
+        raise Refused(what, fix=in_shell(str(enable), cluster.shell))
+    if cluster.maintenance:
+        raise Refused("the cluster is in maintenance mode, which hides what Pacemaker would do")
+    if intent.is_running and not (node := require_node(cluster, intent.node)).can_host:
+        raise Refused(f"{node.name} is in {node.state}, so {intent.domain} might not stay there")
+
+
+def _locate(
+    cluster: Cluster, configuration: CibResources, name: str, limits: Mapping[str, str]
+) -> Iterator[Command]:
+    is_opt_in = truth(configuration.options.get("symmetric-cluster")) is False
+    for node in cluster.nodes:
+        if is_opt_in or node.name in limits:
+            yield commands.locate(name, node.name, allowed=node.name not in limits)
+
+
+def _insist(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[Command]:
+    """What counts whatever the template, the defaults and the doctor say."""
+    own = fitting.context.configuration.resources[draft.name]
+    if fitting.obstacle:
+        yield commands.set_meta(own.id, "allow-migrate", "false")
+    if not intent.is_running:
+        yield commands.set_meta(own.id, "target-role", "Stopped")
+    elif own.meta.get("target-role", "started").lower() != "started":
+        yield commands.set_meta(own.id, "target-role", "Started")
+    for name, timeout in draft.wishes.timeouts.items():
+        if name in own.written_operations:
+            yield from filter(None, (f.command for f in set_operation(own, name, timeout=timeout)))
+
+
+async def _predict(
+    backend: Backend, intent: AdoptionIntent, edits: Sequence[Command]
+) -> tuple[Action, ...]:
+    """A simulated start on its node stands for the probe that finds it there. Raises `Refused`."""
+    name, home = intent.name, intent.node
+    steps = [[*edits, commands.move(name, home)], [commands.clear(name)]]
+    actions = await add_killed_guests(backend, await backend.simulate_states(steps))
+    start = (ActionKind.START, name, home, False)
+    others = tuple(a for a in actions if (a.kind, a.resource, a.target, a.is_blocked) != start)
+    if intent.is_running and len(others) == len(actions):
+        raise Refused(
+            f"Pacemaker would not let {name} run on {home}",
+            fix="check quorum, the node's capacity, and whether all that it needs runs there",
+        )
+    return others
+
+
+def _describe_guest(cluster: Cluster, plan: Adoption) -> Iterator[Remark]:
+    intent = plan.intent
+    state = f"keeps running on {intent.node}" if intent.is_running else "stays shut off"
+    yield Remark(f"{intent.domain} {state}", Level.GOOD)
+    if len(plan.limits) == len(cluster.nodes) - 1:
+        yield Remark(f"it can run only on {intent.node}: a standby there stops it", Level.CAUTION)
+    elif plan.obstacle:
+        yield Remark(
+            f"a move restarts it, since it cannot migrate live: {plan.obstacle}", Level.CAUTION
+        )
+    for why in dict.fromkeys(why for _, why in plan.limits):
+        nodes = all_of(node for node, reason in plan.limits if reason == why)
+        yield Remark(f"a constraint keeps it from {nodes}: {why}", Level.CAUTION)
+
+
+def _describe_nodes(plan: Adoption) -> Iterator[str]:
+    if nodes := [each.node or "" for each in plan.files]:
+        yield f"write its definition to {plan.path} on {all_of(nodes)}"
+    else:
+        yield f"use {plan.path} as it is"
+    there = plan.found[plan.intent.node]
+    for lack in there.list_lacks(there.xml, "libvirt's definition"):
+        yield f"follow the running guest: {lack}"
+    yield from (each.purpose for each in plan.definitions)
+    if plan.intent.autostart:
+        yield f"turn libvirt's autostart off on {all_of(plan.intent.autostart)}"

@@ -1,0 +1,75 @@
+"""Deletes a resource, and leaves its guest alone.
+
+Pacemaker stops a deleted resource that its history shows as active. So it is first told to leave
+the VM alone and not to probe for it, and then to forget it. Unlike `stop-orphan-resources=false`,
+that concerns no other resource, and has a record.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.cluster import LOST, Cluster
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Command
+from backends.operations.progress import Stage
+from backends.operations.sending.run import PROBED_WITHIN_S, Run
+from backends.pacemaker.cib.references import Removal, plan_removal
+
+
+async def read_removal(backend: Backend, name: str) -> Removal:
+    """Raises `Refused`."""
+    return await run_in_thread(plan_removal, await backend.configuration(), name)
+
+
+def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
+    """The first write. If somebody ends the maintenance, `is-managed` prevents a second start."""
+    unmanage = commands.for_now(commands.set_meta(name, "is-managed", "false"), name)
+    edits = (commands.hold(name, name), unmanage, commands.end_probes(name), *removal.detachments)
+    return commands.together("detach", edits)
+
+
+def list_forgetting(cluster: Cluster, name: str) -> list[Command]:
+    """For each node that has a history of the VM; its own comes last."""
+    if (vm := cluster.vm(name)) is None:
+        return []
+    known = {*vm.nodes, *(operation.node for operation in vm.history)}
+    nodes = (n.name for n in cluster.nodes if n.name in known and n.state not in LOST)
+    return [commands.clear_node_history(name, n) for n in sorted(nodes, key=vm.nodes.__contains__)]
+
+
+async def finish_removal(run: Run, name: str) -> None:
+    """All that follows the first write. Raises `VmferryError`."""
+
+    async def require_left_alone() -> None:
+        if (vm := run.cluster.vm(name)) is not None and vm.managed and not vm.maintenance:
+            raise Refused(f"somebody has let Pacemaker manage {name} again")
+
+    async def require_forgotten() -> None:
+        if not _is_forgotten(name, run.cluster):
+            raise WorkflowFailed(f"Pacemaker has not forgotten {name}, and would stop its guest")
+
+    # A transition from before the first write may still bring a result.
+    await run.until(lambda now: not now.busy_resources, within_s=PROBED_WITHIN_S, idle=True)
+    for command in list_forgetting(run.cluster, name):
+        # If it was a migration, that never ends in maintenance mode, though its copy has.
+        is_stuck = [each.vm for each in run.cluster.migrations] == [name]
+        send = run.during_copy if is_stuck else run.change
+        await send(command, Stage.RELEASING, check=require_left_alone)
+    await run.until(partial(_is_forgotten, name), within_s=PROBED_WITHIN_S, idle=True)
+    removal = await read_removal(run.backend, name)
+
+    def list_deletions(cluster: Cluster) -> tuple[Command, ...]:
+        vm = cluster.vm(name)
+        late = (commands.delete_constraint(each.id) for each in (vm.constraints if vm else ()))
+        return commands.together("delete", (*removal.detachments, *late, *removal.deletions))
+
+    await run.change(list_deletions, Stage.RELEASING, check=require_forgotten)
+
+
+def _is_forgotten(name: str, cluster: Cluster) -> bool:
+    vm = cluster.vm(name)
+    return vm is None or not (vm.nodes or list_forgetting(cluster, name))

@@ -1,0 +1,212 @@
+"""Carries an adoption out.
+
+The resource is created in maintenance mode, and leaves it only when Pacemaker has found the guest
+where libvirt has it, and would leave it there. Otherwise it is removed again.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from functools import partial
+
+from msgspec import Struct
+
+from backends.analysis.states import standing_text
+from backends.journal.format import End
+from backends.journal.intents import AdoptionIntent
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.proposal import Proposal
+from backends.operations.planning.spec import OperationSpec, PastAction
+from backends.operations.progress import Stage
+from backends.operations.sending.run import PROBED_WITHIN_S, Run
+from backends.operations.states import require_vm
+from backends.operations.workflows.adoption.agent import explain_disagreement
+from backends.operations.workflows.adoption.release import propose_release
+from backends.operations.workflows.adoption.removal import (
+    finish_removal,
+    list_detachments,
+    read_removal,
+)
+from backends.operations.workflows.adoption.survey import Presence, locate_guest, survey
+
+
+class Adoption(Struct, frozen=True):
+    intent: AdoptionIntent
+    path: str
+    files: tuple[Command, ...]
+    edits: tuple[Command, ...]
+    """The write that creates the resource."""
+    limits: tuple[tuple[str, str], ...]
+    """The nodes that it is kept from, each with the reason."""
+    obstacle: str | None
+    """Why it cannot migrate live."""
+    definitions: tuple[Command, ...]
+    """The updates of libvirt's own definitions."""
+    found: Mapping[str, Presence]
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        autostart = _list_autostart(self.intent, on=False)
+        end = commands.release(self.intent.name, None)
+        return (*self.files, *self.definitions, *self.edits, *autostart, end)
+
+
+async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
+    plan, intent = proposal.plan, proposal.plan.intent
+
+    async def require_as_planned() -> None:
+        if not _is_held(run, intent):
+            require_unclaimed(run.cluster, intent.name, intent.domain)
+            await _require_in_place(run, intent)
+
+    await run.require_permission(plan.commands)
+    await require_as_planned()
+    await _require_unchanged(run, plan)
+    with run.begin(intent) as begun:
+        part = begun.about(intent.name)
+        try:
+            for command in (*plan.files, *plan.definitions):
+                await part.on_node(command, Stage.PREPARING)
+            await part.change(lambda _: plan.edits, Stage.CHANGING, check=require_as_planned)
+        except (Refused, CommandFailed, NotPermitted) as error:
+            part.entry.close("not adopted", End.REJECTED)
+            fix = f"{error.fix or 'try again'}; {plan.path} stays where it was written"
+            raise WorkflowFailed(
+                f"{intent.domain} was not adopted: {error.text}", fix=fix
+            ) from error
+        await _finish(part, intent)
+
+
+def require_unclaimed(cluster: Cluster, name: str, domain: str) -> None:
+    """Raises `Refused`."""
+    for vm in cluster.vms:
+        if (vm.domain or vm.id) == domain:
+            raise Refused(f"the domain {domain} belongs to the VM {vm.id} already")
+    if cluster.vm(name) or cluster.resource(name):
+        raise Refused(f"there is a resource {name} already", fix="choose another name: --name")
+
+
+async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]:
+    nodes = await locate_guest(run.backend, intent.domain)
+    if nodes != ((intent.node,) if intent.is_running else ()):
+        raise Refused(f"libvirt now has its guest on {all_of(nodes) if nodes else 'no node'}")
+    return nodes
+
+
+async def _require_unchanged(run: Run, plan: Adoption) -> None:
+    """Raise `Refused` if the plan would overwrite a later edit, or miss a device added since."""
+    domain = plan.intent.domain
+    nodes = [node for node, there in plan.found.items() if there.xml]
+    for node, now in (await survey(run.backend, nodes, domain, plan.path)).items():
+        then = plan.found[node]
+        if (now.is_defined and now.xml != then.xml) or now.list_lacks(then.live_xml, "the plan"):
+            raise Refused(f"{domain} has changed on {node} since the plan", fix="try again")
+
+
+def _is_held(run: Run, intent: AdoptionIntent) -> bool:
+    return any(each.resource == intent.name for each in run.records)
+
+
+def _list_autostart(intent: AdoptionIntent, *, on: bool) -> list[Command]:
+    return [commands.set_autostart(intent.domain, node, on=on) for node in intent.autostart]
+
+
+async def _finish(run: Run, intent: AdoptionIntent) -> None:
+    name, run = intent.name, run.about(intent.name)
+    if _is_held(run, intent):
+        try:
+            await _hand_over(run, intent)
+        except VmferryError as error:
+            if not _is_held(run, intent):
+                raise
+            await _take_back(run, intent, error.text)
+            what = f"{intent.domain} was not adopted: {error.text}"
+            raise WorkflowFailed(what, fix=error.fix) from error
+    if (vm := run.cluster.vm(name)) is None:
+        await _close_unadopted(run, intent)
+        run.say(Stage.DONE, f"{intent.domain} was not adopted, and has no resource", partial=True)
+    else:
+        run.entry.close("adopted")
+        run.say(Stage.DONE, f"adopted: {standing_text(vm)}")
+
+
+async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
+    name, end = intent.name, commands.release(intent.name, None)
+
+    async def require_found() -> None:
+        nodes, vm = await _require_in_place(run, intent), require_vm(run.cluster, name)
+        if vm.failed or vm.nodes != nodes:
+            raise await explain_disagreement(run.backend, vm, nodes)
+        for action in await predict_side_effects(run.backend, [end]):
+            if action.resource == name:
+                raise Refused(f"Pacemaker would {action}")
+
+    if (await read_removal(run.backend, name)).has_begun:
+        raise Refused("an earlier run had begun to revert it")
+    run.say(Stage.PROBING, f"waiting until Pacemaker has probed for {name}")
+    if not await run.until(partial(_is_probed, name), within_s=PROBED_WITHIN_S, idle=True):
+        fix = "see what Pacemaker waits for with `vmferry status`, then try again"
+        if late := _list_unprobed(name, run.cluster):
+            raise Refused(f"Pacemaker has not probed for it on {all_of(late)}", fix=fix)
+        raise Refused("Pacemaker is still busy after its probes", fix=fix)
+    for command in _list_autostart(intent, on=False):
+        await run.on_node(command, Stage.CHANGING)
+    await run.change(end, Stage.RELEASING, check=require_found)
+
+
+def _is_probed(name: str, cluster: Cluster) -> bool:
+    return not _list_unprobed(name, cluster)
+
+
+def _list_unprobed(name: str, cluster: Cluster) -> list[str]:
+    vm = require_vm(cluster, name)
+    probed = {*vm.settings.unprobed_nodes, *(operation.node for operation in vm.history)}
+    pending = {operation.node for operation in vm.history if operation.pending}
+    hosts = {node.name for node in cluster.nodes if node.can_host}
+    return sorted(pending | (hosts - probed))
+
+
+async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:
+    name = intent.name
+    run.say(Stage.RELEASING, f"removing {name} again: {why}")
+    try:
+        edits = list_detachments(name, await read_removal(run.backend, name))
+        await run.change(lambda _: edits, Stage.RELEASING)
+        await finish_removal(run, name)
+    except VmferryError as error:
+        what = f"{intent.domain} was not adopted: {why}; its resource may be left ({error.text})"
+        raise WorkflowFailed(what, fix=f"`vmferry release {name}` removes it") from error
+    await _close_unadopted(run, intent)
+
+
+async def _close_unadopted(run: Run, intent: AdoptionIntent) -> None:
+    """Restores the autostart. If that fails, the entry stays for the next start."""
+    for off, on in zip(*(_list_autostart(intent, on=each) for each in (False, True)), strict=True):
+        if off.meaning in run.entry.sent:
+            try:
+                await run.on_node(on, Stage.RELEASING)
+            except VmferryError as error:
+                what = (
+                    f"{intent.domain} was not adopted, and its autostart may be off: {error.text}"
+                )
+                raise WorkflowFailed(what, fix=f"on {on.node}: {on}") from error
+    run.entry.close("not adopted", End.REJECTED)
+
+
+def _undo(cluster: Cluster, intent: AdoptionIntent, past: PastAction) -> PastAction:
+    if cluster.vm(intent.name) is None:
+        return replace(past, why_not=f"there is no resource {intent.name}")
+    propose = partial(propose_release, name=intent.name, undoes=intent.at)
+    return replace(past, propose=propose, instead=shlex.join(("vmferry", "release", intent.name)))
+
+
+ADOPTION = OperationSpec(
+    AdoptionIntent, lambda intent: f"adopting {intent.domain}", _finish, undo=_undo
+)

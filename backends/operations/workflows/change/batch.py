@@ -1,0 +1,163 @@
+"""Proposes the same kind of `Change` for several VMs: one plan, one consent."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.stops import stopped_guests, why_fenced
+from backends.journal.intents import BatchIntent
+from backends.model.audit import PlannedMoves
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused
+from backends.model.meaning import Verb
+from backends.model.overview import Editable
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    describe_actions,
+)
+from backends.operations.planning.series import (
+    draft_series,
+    list_skipped,
+    name_or_count,
+    why_nothing_is_left,
+)
+from backends.operations.planning.sizes import read_sizes
+from backends.operations.planning.spec import OperationSpec, PastAction
+from backends.operations.workflows.change.batch_run import (
+    describe_batch,
+    finish_batch,
+    join_steps,
+    run_batch,
+)
+from backends.operations.workflows.change.kinds import SPECS, warning_of
+from backends.operations.workflows.change.pins import pin_restart, plan_pins
+from backends.operations.workflows.change.prediction import why_no_effect
+from backends.operations.workflows.change.proposal import draft_change, plan_undo
+from backends.operations.workflows.change.run import list_unmet
+
+Planned = Mapping[str, Change | str]
+"""For each VM its change, or why it has none."""
+
+
+async def propose_changes(context: Context, planned: Planned) -> AnyProposal:
+    """Propose changes of one kind, and skip the VMs for which they are not possible. Raises
+    `Refused` if that leaves none."""
+    cluster = context.backend.cluster
+    changes = [each for each in planned.values() if isinstance(each, Change)]
+    skipped = {vm: why for vm, why in planned.items() if isinstance(why, str)}
+    if not changes:
+        raise Refused(why_nothing_is_left(skipped), fix="nothing was changed")
+    if not all(each.vm for each in changes):
+        raise Refused("only VMs and other resources can be changed together")
+    spec = SPECS[changes[0].kind]
+    draft: AnyProposal
+    if all(_can_share_writes(cluster, each) for each in changes):
+        draft = await _draft_batch(context, changes, skipped)
+        changes = [*draft.plan]
+    else:
+        draft = await draft_series(
+            context, [*planned], lambda c, vm: draft_change(c, planned[vm]), spec.title, spec.doing
+        )
+        changes = [part.plan for part in draft.plan]
+    if draft.refusal is not None:
+        return draft
+    names = [each.vm for each in changes]
+    told = [replace(a, reason=None) if a.resource in names else a for a in draft.actions]
+    draft = replace(
+        draft,
+        actions=tuple(told) if spec.stops_guest else draft.actions,
+        effects=(*_describe(cluster, changes), *describe_actions(cluster, told)),
+        label=spec.label,
+        hazard=spec.hazard.format(name_or_count(names)),
+        words=(spec.word,) if spec.word else (),
+    )
+    if changes[0].kind is ChangeKind.START:
+        starts = {each.resource: each.target for each in draft.actions if each.revives}
+        draft = replace(
+            draft, sized=await read_sizes(context.backend, starts), newcomers=(*starts,)
+        )
+    return await complete(draft)
+
+
+def _can_share_writes(cluster: Cluster, change: Change) -> bool:
+    """Return whether the change only sets meta attributes of a VM that no operation holds."""
+    return (
+        cluster.vm(change.vm) is not None
+        and all(each.meaning.verb is Verb.SET_META for each in change.commands)
+        and not any(record.resource == change.vm for record in cluster.records)
+    )
+
+
+def _describe(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
+    spec, vms = SPECS[changes[0].kind], [each.vm for each in changes if cluster.vm(each.vm)]
+    texts = [spec.warning_for_several.format(some_of(vms))] if vms else []
+    texts += (warning_of(cluster, c) for c in changes if not spec.warning or c.vm not in vms)
+    return [Remark(text, Level.HARM if spec.hazard else Level.CAUTION) for text in texts if text]
+
+
+async def _draft_batch(
+    context: Context, wanted: Sequence[Change], reasons: Mapping[str, str]
+) -> Proposal[tuple[Change, ...]]:
+    """Draft one write for each step. Pacemaker then orders the VMs by their constraints."""
+    backend, cluster, spec = context.backend, context.backend.cluster, SPECS[wanted[0].kind]
+    pending = () if spec.stops_guest else await backend.simulate(())
+    skipped = {vm: why for vm, why in reasons.items() if vm not in context.edits.left_out}
+    while True:
+        changes = [c for c in wanted if c.vm not in skipped and c.vm not in context.edits.left_out]
+        steps = range(len(wanted[0].steps))
+        commands = tuple(edit for number in steps for edit in join_steps(changes, number))
+        actions = await predict_side_effects(backend, commands) if changes else ()
+        due = (*actions, *pending)
+        if not (futile := {c.vm: why for c in changes if (why := why_no_effect(cluster, c, due))}):
+            break
+        skipped |= futile
+    if wanted[0].kind is ChangeKind.RESTART:
+        pinned, actions = await plan_pins(backend, commands, actions)
+        changes = [replace(each, pinned=pinned) for each in changes]
+        commands = pin_restart(cluster, commands, pinned)
+    vms, stopped = [each.vm for each in changes], stopped_guests(cluster, actions)
+    names = name_or_count(vms or [each.vm for each in wanted])
+    return Proposal(
+        context=context,
+        plan=tuple(changes),
+        run=run_batch,
+        goal=lambda now: (text for each in changes for text in list_unmet(each, actions, now)),
+        name="",
+        is_batch=True,
+        title=spec.title.format(names),
+        label=spec.label,
+        doing=spec.doing.format(names),
+        commands=with_history_cleared(commands, cluster, actions),
+        actions=actions,
+        audited=None if spec.hazard else PlannedMoves({}, commands),
+        version=cluster.version,
+        rows=list_skipped(cluster, {vm: why for vm, why in skipped.items() if vm not in stopped}),
+        editable=Editable.LEAVE_OUT,
+        refusal=why_fenced(cluster, stopped) if changes else why_nothing_is_left(skipped),
+        stopped=stopped,
+        requested=tuple(vms) if spec.stops_guest and wanted[0].undoes is None else (),
+    )
+
+
+def _undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction:
+    undos = {c.vm: plan_undo(cluster, replace(c, at=intent.at), past) for c in intent.changes}
+    if not any(each.change for each in undos.values()):
+        why = why_nothing_is_left({vm: each.why_not for vm, each in undos.items()})
+        return replace(past, why_not=why)
+    planned = {vm: each.change or each.why_not for vm, each in undos.items()}
+    edits = tuple(command for each in undos.values() for command in each.commands)
+    return replace(past, propose=partial(propose_changes, planned=planned), edits=edits)
+
+
+BATCH = OperationSpec(BatchIntent, describe_batch, finish_batch, undo=_undo)

@@ -1,0 +1,275 @@
+"""One declaration for each kind of `Change`: its texts, how it is planned, and its opposite."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster
+from backends.model.text import span_text
+from backends.operations.workflows.change import bans, cleanup, nodes, resources, vms
+from backends.operations.workflows.change.request import Planner
+
+
+class ChangeSpec(Struct, frozen=True, kw_only=True):
+    """In its texts, `{0}` is the name of the VM or node."""
+
+    label: str
+    title: str
+    doing: str
+    """Such as `shutting down web1`."""
+    done: str
+    warning: str = ""
+    """What the operator must know before anything else."""
+    warning_for_several: str = ""
+    no_undo: str = ""
+    """Why it cannot be taken back."""
+    plan: Planner
+    plan_resource: Planner | None = None
+    """For a resource that runs no VM; `None` if it is only for VMs."""
+    of_nodes: bool = False
+    """Whether it is about a node or the whole cluster."""
+    opposite: ChangeKind | None = None
+    """The kind that takes it back."""
+    hazard: str = ""
+    """What the operator confirms by typing the name; empty if a plain yes is enough."""
+    word: str = ""
+    """May be typed instead of the name, if the purpose is to end a guest."""
+
+    @property
+    def stops_guest(self) -> bool:
+        return bool(self.word)
+
+
+_NOBODY_WATCHES = (
+    "Pacemaker will no longer monitor {0}: after a failure it is neither started again nor moved "
+    "to another node."
+)
+_EXPIRED = "the constraint has expired"
+SPECS: Mapping[ChangeKind, ChangeSpec] = {
+    ChangeKind.START: ChangeSpec(
+        label="Start",
+        title="Start {0}",
+        doing="starting {0}",
+        done="{0} is running",
+        plan=vms.start,
+        plan_resource=resources.start_or_stop,
+        opposite=ChangeKind.STOP,
+    ),
+    ChangeKind.STOP: ChangeSpec(
+        label="Shut down",
+        title="Shut down {0}",
+        doing="shutting down {0}",
+        done="{0} is shut down until somebody starts it",
+        plan=vms.stop,
+        plan_resource=resources.start_or_stop,
+        opposite=ChangeKind.START,
+        word="STOP",
+        hazard="stop {0}",
+        warning_for_several="These guests stay off until somebody starts them.",
+        warning="This shuts down the guest of {0}. Pacemaker will not start it again.",
+    ),
+    ChangeKind.RESTART: ChangeSpec(
+        label="Restart",
+        title="Restart {0}",
+        doing="restarting {0}",
+        done="{0} was restarted",
+        plan=vms.restart,
+        plan_resource=resources.start_or_stop,
+        word="REBOOT",
+        hazard="restart {0}",
+        warning_for_several="THIS REBOOTS THESE GUESTS. They may all be down at the same time.",
+        warning="THIS REBOOTS THE GUEST OF {0}: it is shut down, and started again.",
+        no_undo="anything restarted has lost its memory contents",
+    ),
+    ChangeKind.POWER_OFF: ChangeSpec(
+        label="Power off",
+        title="Power off {0}",
+        doing="powering off {0}",
+        done="{0} is powered off until somebody starts it",
+        plan=vms.power_off,
+        opposite=ChangeKind.START,
+        word="POWEROFF",
+        hazard="power off {0}",
+        warning_for_several="THIS CUTS THE POWER TO {0}. Unsaved data is lost.",
+        warning=(
+            "THIS CUTS THE POWER TO {0}, as if its plug were pulled: data its guest has not "
+            "written to disk is lost. Pacemaker does not start it again."
+        ),
+    ),
+    ChangeKind.MAINTENANCE: ChangeSpec(
+        label="Maintenance",
+        title="Put {0} into maintenance mode",
+        doing="putting {0} into maintenance mode",
+        done="{0} is in maintenance mode",
+        plan=vms.begin_maintenance,
+        plan_resource=resources.switch_maintenance,
+        opposite=ChangeKind.END_MAINTENANCE,
+        warning=_NOBODY_WATCHES,
+        warning_for_several="Pacemaker will no longer monitor or recover {0}.",
+    ),
+    ChangeKind.END_MAINTENANCE: ChangeSpec(
+        label="End maintenance",
+        title="Take {0} out of maintenance mode",
+        doing="taking {0} out of maintenance mode",
+        done="{0} is out of maintenance mode",
+        plan=vms.end_maintenance,
+        plan_resource=resources.switch_maintenance,
+        opposite=ChangeKind.MAINTENANCE,
+    ),
+    ChangeKind.UNMANAGE: ChangeSpec(
+        label="Unmanage",
+        title="Have Pacemaker stop managing {0}",
+        doing="making {0} unmanaged",
+        done="{0} is unmanaged",
+        plan=vms.unmanage,
+        plan_resource=resources.switch_management,
+        opposite=ChangeKind.MANAGE,
+        warning_for_several="Pacemaker will no longer start, stop, move or recover {0}.",
+        warning=(
+            "Pacemaker will still monitor {0} and report failures, but not start, stop or "
+            "move it, even if its node fails."
+        ),
+    ),
+    ChangeKind.MANAGE: ChangeSpec(
+        label="Manage again",
+        title="Let Pacemaker manage {0} again",
+        doing="letting Pacemaker manage {0}",
+        done="Pacemaker manages {0}",
+        plan=vms.manage,
+        plan_resource=resources.switch_management,
+        opposite=ChangeKind.UNMANAGE,
+    ),
+    ChangeKind.NODE_MAINTENANCE: ChangeSpec(
+        label="Maintenance",
+        title="Put node {0} into maintenance mode",
+        doing="putting {0} into maintenance mode",
+        done="{0} is in maintenance mode",
+        plan=nodes.switch_node_maintenance,
+        of_nodes=True,
+        opposite=ChangeKind.END_NODE_MAINTENANCE,
+        warning=(
+            "Pacemaker will no longer monitor anything on {0}. The VMs there keep running; none "
+            "is moved away: to empty the node, evacuate it instead."
+        ),
+    ),
+    ChangeKind.END_NODE_MAINTENANCE: ChangeSpec(
+        label="End maintenance",
+        title="Take node {0} out of maintenance mode",
+        doing="taking {0} out of maintenance mode",
+        done="{0} is out of maintenance mode",
+        plan=nodes.switch_node_maintenance,
+        of_nodes=True,
+        opposite=ChangeKind.NODE_MAINTENANCE,
+    ),
+    ChangeKind.CLUSTER_MAINTENANCE: ChangeSpec(
+        label="Maintenance",
+        title="Put the whole cluster into maintenance mode",
+        doing="putting the cluster into maintenance mode",
+        done="the cluster is in maintenance mode",
+        plan=nodes.switch_cluster_maintenance,
+        of_nodes=True,
+        opposite=ChangeKind.END_CLUSTER_MAINTENANCE,
+        warning=(
+            "Pacemaker will no longer monitor anything: no VM is started again after a failure of "
+            "its guest or of its node."
+        ),
+    ),
+    ChangeKind.END_CLUSTER_MAINTENANCE: ChangeSpec(
+        label="Take the cluster out of maintenance mode",
+        title="Take the whole cluster out of maintenance mode",
+        doing="taking the cluster out of maintenance mode",
+        done="the cluster is out of maintenance mode",
+        plan=nodes.switch_cluster_maintenance,
+        of_nodes=True,
+        opposite=ChangeKind.CLUSTER_MAINTENANCE,
+    ),
+    ChangeKind.CLEANUP: ChangeSpec(
+        label="Clean up failures",
+        title="Clean up the failures of {0}",
+        doing="cleaning up the failures of {0}",
+        done="the failures of {0} are cleaned up",
+        plan=cleanup.plan_cleanup,
+        plan_resource=cleanup.plan_cleanup,
+        no_undo="Pacemaker forgets the failures",
+    ),
+    ChangeKind.REFRESH: ChangeSpec(
+        label="Probe again",
+        title="Probe {0} again on all nodes",
+        doing="probing {0} again",
+        done="Pacemaker has probed {0} again",
+        plan=cleanup.plan_refresh,
+        plan_resource=cleanup.plan_refresh,
+        no_undo="Pacemaker forgets its operation history and its failures",
+    ),
+    ChangeKind.PREFER: ChangeSpec(
+        label="Prefer its node",
+        title="Let {0} prefer a node",
+        doing="letting {0} prefer a node",
+        done="{0} prefers the node",
+        plan=bans.plan_constraint,
+        opposite=ChangeKind.LIFT_PREFERENCE,
+    ),
+    ChangeKind.LIFT_PREFERENCE: ChangeSpec(
+        label="Lift the preference",
+        title="Lift the node preference of {0}",
+        doing="lifting the preference of {0}",
+        done="{0} no longer prefers the node",
+        plan=bans.plan_lift,
+        opposite=ChangeKind.PREFER,
+        no_undo=_EXPIRED,
+    ),
+    ChangeKind.BAN: ChangeSpec(
+        label="Ban from its node",
+        title="Ban {0} from a node",
+        doing="banning {0} from a node",
+        done="{0} is banned from the node",
+        plan=bans.plan_constraint,
+        opposite=ChangeKind.LIFT_BAN,
+    ),
+    ChangeKind.CONFIRM_FENCING: ChangeSpec(
+        label="Confirm fencing",
+        title="Confirm that {0} is powered off",
+        doing="confirming the fencing of {0}",
+        done="{0} counts as fenced",
+        plan=nodes.confirm_fencing,
+        of_nodes=True,
+        hazard="confirm that it has no power",
+        warning=(
+            "ONLY CONFIRM THIS IF YOU HAVE SEEN THAT {0} HAS NO POWER. Pacemaker may then start "
+            "its VMs elsewhere. If they still ran on {0}, two instances would write to the same "
+            "disks and destroy them."
+        ),
+        no_undo="Pacemaker treats the node as fenced from then on",
+    ),
+    ChangeKind.LIFT_BAN: ChangeSpec(
+        label="Lift the ban",
+        title="Allow {0} on the node again",
+        doing="allowing {0} on the node again",
+        done="{0} may run on the node again",
+        plan=bans.plan_lift,
+        opposite=ChangeKind.BAN,
+        no_undo=_EXPIRED,
+    ),
+}
+
+
+def warning_of(cluster: Cluster, change: Change) -> str:
+    """What the operator must know of this change before anything else; it may be empty."""
+    name, resource = change.name, cluster.resource(change.vm)
+    if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
+        what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"
+        text = f"{name} {what} {change.steps[-1].node}"
+        if change.lifetime_s is None:
+            return f"{text} until that is lifted."
+        return f"{text} for {span_text(change.lifetime_s)}. Then Pacemaker may move it by itself."
+    if resource is None or not SPECS[change.kind].stops_guest:
+        return SPECS[change.kind].warning.format(name)
+    if resource.is_fence_device:
+        return f"While {name} is stopped, it fences no node: the VMs of a lost node may stay down."
+    return (
+        f"This stops {name} on all nodes. Pacemaker first stops whatever depends on it through a "
+        "constraint or a group. Any other guest that uses it loses access to it."
+    )

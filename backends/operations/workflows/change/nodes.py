@@ -1,0 +1,50 @@
+"""Maintenance of a node or of all, and the confirmation of a fencing. Pure."""
+
+from __future__ import annotations
+
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.cluster import Node, NodeKind
+from backends.operations.workflows.change.request import Request
+
+BEGIN_CLUSTER_MAINTENANCE = Step(
+    commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE
+)
+END_CLUSTER_MAINTENANCE = Step(
+    commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE
+)
+
+
+def switch_node_maintenance(request: Request) -> Change | str:
+    node = request.require_node(request.name)
+    begin = Step(commands.set_node_maintenance(node.name), Outcome.IN_MAINTENANCE)
+    end = Step(commands.end_node_maintenance(node.name), Outcome.OUT_OF_MAINTENANCE)
+    steps = (begin, end) if request.kind is ChangeKind.NODE_MAINTENANCE else (end, begin)
+    return _why_no_host(node) or _switch(request, node.name, *steps, is_on=node.maintenance)
+
+
+def switch_cluster_maintenance(request: Request) -> Change | str:
+    begin, end = BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
+    steps = (begin, end) if request.kind is ChangeKind.CLUSTER_MAINTENANCE else (end, begin)
+    return _switch(request, "", *steps, is_on=bool(request.cluster.maintenance))
+
+
+def confirm_fencing(request: Request) -> Change | str:
+    node = request.require_node(request.name)
+    if not node.unclean:
+        return f"{node.name} is not waiting to be fenced"
+    confirm = Step(commands.confirm_fencing(node.name), Outcome.FENCED)
+    return _why_no_host(node) or Change(request.kind, (confirm,), node=node.name)
+
+
+def _switch(request: Request, node: str, step: Step, undo: Step, *, is_on: bool) -> Change | str:
+    if is_on == (step.until == Outcome.IN_MAINTENANCE):
+        return f"{node or 'the cluster'} is {'already' if is_on else 'not'} in maintenance mode"
+    return Change(request.kind, (step,), (undo,), node=node)
+
+
+def _why_no_host(node: Node) -> str | None:
+    if node.kind is NodeKind.GUEST:
+        owner = "bundle" if node.is_container else "VM"
+        return f"{node.name} is a guest node: put its {owner} into maintenance mode instead"
+    return None

@@ -1,0 +1,127 @@
+"""Proposes a `Change`, such as a restart."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from backends.analysis.health.causes import is_halted
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.overview import describe_shortages
+from backends.journal.intents import ChangeIntent
+from backends.model.audit import PlannedMoves
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, Unknown
+from backends.model.overview import Fate, Row
+from backends.model.replace import replace
+from backends.operations.planning.completion import complete
+from backends.operations.planning.overview import fit_rows
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.sizes import read_sizes
+from backends.operations.planning.spec import OperationSpec, PastAction
+from backends.operations.sending.run import Run
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.kinds import SPECS, warning_of
+from backends.operations.workflows.change.pins import pin_restart
+from backends.operations.workflows.change.prediction import hold_new_bystanders, predict_change
+from backends.operations.workflows.change.proofs import is_reached
+from backends.operations.workflows.change.run import finish_change, list_unmet, make_change
+
+
+async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
+    """Raises `Refused` if `change` is the reason why there is none."""
+    draft = await draft_change(context, change)
+    if draft.plan.kind is ChangeKind.START and draft.refusal is None:
+        draft = replace(draft, warnings=(*await _warn_of_shortages(draft), *draft.warnings))
+    return await complete(draft)
+
+
+async def _warn_of_shortages(draft: Proposal[Change]) -> list[str]:
+    """Only warn, because scripts rely on the start of one VM needing no further option."""
+    backend = draft.context.backend
+    starts = {each.resource: each.target for each in draft.actions if each.revives}
+    rows = [Row(vm, Fate.STARTS, target=node) for vm, node in starts.items()]
+    memory, _ = fit_rows(backend.cluster, rows, await read_sizes(backend, starts), ())
+    return [f"this start {short}"] if (short := describe_shortages(memory, "overfills")) else []
+
+
+async def draft_change(context: Context, change: Change | str) -> Proposal[Change]:
+    if isinstance(change, str):
+        raise Refused(change, fix="nothing was changed")
+    predicted = await predict_change(context.backend, change)
+    change, cluster, spec = predicted.change, context.backend.cluster, SPECS[change.kind]
+    commands = change.commands
+    if change.pinned:
+        commands = pin_restart(cluster, commands, change.pinned)
+    hazard = spec.hazard.format(change.name)
+    warning = warning_of(cluster, change)
+    is_obvious = change.kind is ChangeKind.RESTART  # Nobody expects to undo a reboot.
+    is_final = spec.no_undo and not change.undo and not is_obvious
+    asked = change.vm if spec.stops_guest else None  # its stop needs no reason
+    told = [replace(a, reason=None) if a.resource == asked else a for a in predicted.actions]
+    effects = describe_actions(cluster, told)
+    if change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster):
+        waits = Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
+        effects = (waits, *effects) if told else (waits,)
+    return Proposal(
+        context=context,
+        plan=change,
+        run=_run,
+        goal=partial(list_unmet, change, predicted.actions),
+        name=change.name or "cluster",
+        title=spec.title.format(change.name),
+        label=spec.title.format(change.name),
+        doing=spec.doing.format(change.name),
+        commands=with_history_cleared(commands, cluster, predicted.actions),
+        actions=predicted.actions,
+        audited=PlannedMoves({}, commands) if not hazard else None,
+        version=cluster.version,
+        effects=(
+            *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
+            *effects,
+            *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
+        ),
+        warnings=tuple(f"this replaces the constraint {each}" for each in change.replaces),
+        refusal=predicted.objection,
+        stopped=predicted.stopped,
+        requested=(change.vm,) if spec.stops_guest and change.undoes is None else (),
+        powered_off=(change.vm,) if change.kind is ChangeKind.POWER_OFF else (),
+        hazard=hazard,
+        words=tuple(filter(None, (change.name, spec.word))) if hazard else (),
+    )
+
+
+async def _run(proposal: Proposal[Change], run: Run) -> None:
+    change = await hold_new_bystanders(run.backend, proposal.plan)
+    await make_change(run, change, confirmed=proposal.stopped)
+
+
+def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:
+    kind = ChangeKind(intent.kind)
+    opposite = SPECS[kind].opposite
+    left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
+    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
+        return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
+    last, node = intent.undo[-1], intent.node or ""
+    if is_reached(cluster, last.until, intent.vm, last.node or node):
+        return replace(past, why_not="it has already been undone")
+    # The undo of a preference may end with the earlier one, which names another node.
+    place = intent.steps[-1].node if kind is ChangeKind.PREFER else last.node
+    try:
+        planned = plan_change(cluster, opposite, intent.vm or node, place or None)
+    except Unknown as error:
+        return replace(past, why_not=error.what)
+    if isinstance(planned, str):
+        return replace(past, why_not=planned)
+    if planned.replaces:
+        return replace(past, why_not=f"{planned.replaces[0]} has been set since")
+    undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
+    return replace(past, change=undo)
+
+
+CHANGE = OperationSpec(
+    ChangeIntent,
+    lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.node),
+    finish_change,
+    undo=plan_undo,
+)

@@ -1,0 +1,87 @@
+"""Recognise a change that has nothing left to do, so that its command can be repeated. Pure."""
+
+from __future__ import annotations
+
+from backends.model.change import ChangeKind, Outcome
+from backends.model.cluster import ConstraintKind, NodeState
+from backends.operations.workflows.change.bans import lasts_as_asked
+from backends.operations.workflows.change.proofs import is_reached
+from backends.operations.workflows.change.request import Request
+
+_OF_RESOURCES = {
+    ChangeKind.START: Outcome.RUNNING,
+    ChangeKind.STOP: Outcome.STOPPED,
+    ChangeKind.POWER_OFF: Outcome.STOPPED,
+    ChangeKind.MAINTENANCE: Outcome.IN_MAINTENANCE,
+    ChangeKind.END_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
+    ChangeKind.UNMANAGE: Outcome.UNMANAGED,
+    ChangeKind.MANAGE: Outcome.MANAGED,
+}
+_OF_NODES = {
+    ChangeKind.NODE_MAINTENANCE: Outcome.IN_MAINTENANCE,
+    ChangeKind.END_NODE_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
+    ChangeKind.CLUSTER_MAINTENANCE: Outcome.IN_MAINTENANCE,
+    ChangeKind.END_CLUSTER_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
+}
+_SET = {
+    ChangeKind.BAN: (ConstraintKind.BAN, Outcome.AWAY),
+    ChangeKind.PREFER: (ConstraintKind.PREFER, Outcome.PREFERRED),
+}
+_LIFTED = {
+    ChangeKind.LIFT_BAN: ConstraintKind.BAN,
+    ChangeKind.LIFT_PREFERENCE: ConstraintKind.PREFER,
+}
+
+
+class AlreadySo(str):
+    """The reason why there is no change, if the cluster is as the change would leave it."""
+
+    vm = node = ""
+    """What it is about, as in `Change`."""
+
+    @classmethod
+    def of(cls, request: Request, reason: str) -> AlreadySo:
+        already = cls(reason)
+        if request.kind in (*_OF_NODES, ChangeKind.CONFIRM_FENCING):
+            already.node = request.name
+        else:
+            already.vm = request.name
+        return already
+
+
+def is_already_so(request: Request) -> bool:
+    """Return whether the cluster has the state that the request asks for."""
+    cluster, kind, name = request.cluster, request.kind, request.name
+    if kind in _OF_RESOURCES:
+        return _has_state(request, _OF_RESOURCES[kind])
+    if kind in _OF_NODES:
+        return is_reached(cluster, _OF_NODES[kind], "", name)
+    if kind is ChangeKind.CLEANUP:
+        return all(each.resource != name for each in cluster.failures)
+    if kind is ChangeKind.CONFIRM_FENCING:
+        node = request.require_node(name)
+        return node.state is NodeState.OFFLINE and not node.unclean
+    if kind in _SET:
+        return _has_constraint(request, *_SET[kind])
+    if kind in _LIFTED:
+        constraints = (*request.vm.constraints, *request.vm.group_constraints)
+        nodes = [each.node for each in constraints if each.kind is _LIFTED[kind]]
+        return request.node not in nodes if request.node else not nodes
+    return False
+
+
+def _has_state(request: Request, goal: Outcome) -> bool:
+    cluster, name = request.cluster, request.name
+    vm = cluster.vm(name)
+    if vm is not None and vm.found_on and goal in (Outcome.RUNNING, Outcome.STOPPED):
+        return False  # libvirt contradicts Pacemaker.
+    resource = cluster.resource(name) or request.vm
+    if goal is Outcome.MANAGED and not resource.managed and not resource.maintenance:
+        return False  # Its group or the defaults keep it unmanaged.
+    return is_reached(cluster, goal, name, "")
+
+
+def _has_constraint(request: Request, kind: ConstraintKind, goal: Outcome) -> bool:
+    node = request.node or request.vm.node or ""
+    is_placed = is_reached(request.cluster, goal, request.name, node)
+    return is_placed and lasts_as_asked(request, kind, node)

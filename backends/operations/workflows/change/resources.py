@@ -1,0 +1,151 @@
+"""Start, stop, maintenance and management of a resource that runs no VM. Pure.
+
+What is set on a group or a clone applies to all its members.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.cluster import Cluster
+from backends.model.replace import replace
+from backends.model.resources import Resource, ResourceKind
+from backends.model.text import all_of
+from backends.operations.workflows.change.proofs import (
+    are_active,
+    is_false,
+    is_stopped_role,
+    members,
+)
+from backends.operations.workflows.change.request import Request
+
+MANAGED = "is-managed"
+ROLE = "target-role"
+
+
+def start_or_stop(request: Request) -> Change | str:
+    resource = _outermost(request)
+    change = _start_or_stop(request.cluster, request.kind, resource)
+    inside = members(request.cluster, resource.id)
+    roles = {each.id: each.own_target_role for each in inside if each.own_target_role is not None}
+    starts_all = request.kind is ChangeKind.START and all(map(is_stopped_role, roles.values()))
+    if isinstance(change, Change) and starts_all:
+        # The members come first: if both have a role, crm_resource removes only the member's.
+        first = (Step(commands.delete_meta(name, ROLE), Outcome.STOPPED) for name in roles)
+        last = (Step(commands.set_meta(name, ROLE, roles[name]), Outcome.STOPPED) for name in roles)
+        return replace(change, steps=(*first, *change.steps), undo=(*change.undo, *last))
+    if isinstance(change, Change) and roles and request.kind is not ChangeKind.RESTART:
+        change = replace(change, undo=())  # The members' roles would override the opposite.
+    opposed = [name for name, role in roles.items() if _overrides(role, request.kind)]
+    return _sparing_members(change, resource, ROLE, roles, opposed)
+
+
+def _overrides(role: str, kind: ChangeKind) -> bool:
+    """Return whether a member with this role of its own would not follow its group or clone."""
+    if kind is ChangeKind.RESTART:
+        return True  # It would either not stop, or not start.
+    return is_stopped_role(role) == (kind is ChangeKind.START)
+
+
+def switch_maintenance(request: Request) -> Change | str:
+    resource = _outermost(request)
+    inside = members(request.cluster, resource.id)
+    own = {each.id: each.own_maintenance for each in inside if each.own_maintenance}
+    begins = request.kind is ChangeKind.MAINTENANCE
+    opposed = [name for name, value in own.items() if begins and is_false(value)]
+    change = _maintenance(request.kind, resource)
+    return _sparing_members(change, resource, commands.MAINTENANCE, own, opposed)
+
+
+def switch_management(request: Request) -> Change | str:
+    resource = _outermost(request)
+    inside = members(request.cluster, resource.id)
+    own = {each.id: each.own_managed for each in inside if each.own_managed}
+    begins = request.kind is ChangeKind.UNMANAGE
+    opposed = [name for name, value in own.items() if begins and not is_false(value)]
+    return _sparing_members(_management(request.kind, resource), resource, MANAGED, own, opposed)
+
+
+def _outermost(request: Request) -> Resource:
+    """The resource, or its clone: crm_resource would change that one, too."""
+    resource = request.cluster.resource(request.name)
+    assert resource is not None
+    parent = request.cluster.resource(resource.parent or "")
+    return parent if parent is not None and parent.kind is ResourceKind.CLONE else resource
+
+
+def _sparing_members(
+    change: Change | str,
+    resource: Resource,
+    attribute: str,
+    owners: Collection[str],
+    opposed: Collection[str],
+) -> Change | str:
+    """Leave the attribute of the members in `owners` as it is. `opposed`: those whose value would
+    defeat the change."""
+    if resource.orphan:
+        return f"{resource.id} is no longer in the configuration"
+    if isinstance(change, str) or not owners:
+        return change
+    if opposed:
+        return (
+            f"{attribute} is also set on {all_of(opposed)} within {resource.id}, and that takes "
+            "precedence: remove it there first"
+        )
+    return replace(change, steps=_as_patches(change.steps), undo=_as_patches(change.undo))
+
+
+def _as_patches(steps: Iterable[Step]) -> tuple[Step, ...]:
+    """Avoid crm_resource, which would write to the members."""
+    return tuple(replace(step, command=commands.permanent(step.command)) for step in steps)
+
+
+def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Change | str:
+    name, before = resource.id, resource.own_target_role
+    if resource.maintenance or not resource.managed:
+        return f"Pacemaker neither starts nor stops {name}: it is unmanaged, or in maintenance mode"
+    restore = commands.restore_meta(name, ROLE, before)
+    if kind is ChangeKind.START:
+        if not is_stopped_role(before):
+            return f"{name} has no target-role=Stopped of its own"
+        start = Step(commands.delete_meta(name, ROLE), Outcome.RUNNING)
+        return Change(kind, (start,), (Step(restore, Outcome.STOPPED),), name)
+    if is_stopped_role(before) or not any(are_active(cluster, resource)):
+        return f"{name} is stopped"
+    stop = Step(commands.set_meta(name, ROLE, "Stopped"), Outcome.STOPPED)
+    again = Step(restore, Outcome.RUNNING)
+    if kind is ChangeKind.RESTART:
+        return Change(kind, (stop, again), vm=name)
+    return Change(kind, (stop,), (again,), name)
+
+
+def _maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
+    name, before = resource.id, resource.own_maintenance
+    restore = commands.restore_meta(name, commands.MAINTENANCE, before)
+    if kind is ChangeKind.MAINTENANCE:
+        if resource.maintenance:
+            return f"{name} is already in maintenance mode"
+        begin = Step(commands.set_maintenance(name), Outcome.IN_MAINTENANCE)
+        return Change(kind, (begin,), (Step(restore, Outcome.OUT_OF_MAINTENANCE),), name)
+    if not resource.maintenance:
+        return f"{name} is not in maintenance mode"
+    if before is None:
+        return f"{name} is in maintenance mode because of its group or the defaults: end it there"
+    end = Step(commands.restore_maintenance(name, None), Outcome.OUT_OF_MAINTENANCE)
+    return Change(kind, (end,), (Step(restore, Outcome.IN_MAINTENANCE),), name)
+
+
+def _management(kind: ChangeKind, resource: Resource) -> Change | str:
+    name, before = resource.id, resource.own_managed
+    restore = commands.restore_meta(name, MANAGED, before)
+    if kind is ChangeKind.UNMANAGE:
+        if is_false(before):
+            return f"{name} is already unmanaged"
+        begin = Step(commands.set_meta(name, MANAGED, "false"), Outcome.UNMANAGED)
+        return Change(kind, (begin,), (Step(restore, Outcome.MANAGED),), name)
+    if not is_false(before):
+        return f"{name} has no is-managed=false of its own"
+    end = Step(commands.delete_meta(name, MANAGED), Outcome.MANAGED)
+    return Change(kind, (end,), (Step(restore, Outcome.UNMANAGED),), name)

@@ -1,0 +1,146 @@
+"""Start, stop, maintenance and management of a VM. Pure."""
+
+from __future__ import annotations
+
+from backends.analysis.health.causes import Errors, why_down
+from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.states import standing_text, state_text
+from backends.model import commands
+from backends.model.change import Change, Outcome, Step
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.commands import MAINTENANCE, restore_meta
+from backends.model.replace import replace
+from backends.operations.workflows.change import resources
+from backends.operations.workflows.change.proofs import is_meant_to_stop, is_stopped_role
+from backends.operations.workflows.change.request import Request
+from backends.operations.workflows.change.resources import MANAGED, ROLE
+
+_UP = frozenset({VMState.RUNNING, VMState.PAUSED})
+TRYING_TO_RUN = frozenset({VMState.STARTING, VMState.FAILED, VMState.STOPPED})
+"""The states in which a stop keeps Pacemaker from trying to start the VM."""
+
+
+def start(request: Request) -> Change | str:
+    """Remove the role that keeps it stopped. If its group is stopped, it gets a role of its own;
+    if both are, and the group has no other VM, the group is started."""
+    vm, cluster = request.vm, request.cluster
+    if vm.state is not VMState.STOPPED:
+        return f"{vm.id} {state_text(vm)}"
+    if not is_meant_to_stop(vm):
+        return why_start_is_futile(cluster, vm, {})
+    if reason := why_unmanaged(vm):
+        return reason
+    group, command = cluster.resource(vm.group or ""), commands.set_meta(vm.id, ROLE, "Started")
+    if vm.own_target_role is not None:
+        if group is None or not is_stopped_role(group.own_target_role):
+            command = commands.delete_meta(vm.id, ROLE)
+        elif sum(each.group == group.id for each in cluster.vms) == 1:
+            return resources.start_or_stop(replace(request, name=group.id))
+    undo = Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.STOPPED)
+    return request.change_vm(Step(command, Outcome.RUNNING), undo=undo)
+
+
+def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
+    """Explain what keeps a VM down that is meant to run, and what to do about it."""
+    failures = [each for each in cluster.failures if each.resource == vm.id]
+    cause = why_down(cluster, vm, sorted(failures, key=lambda each: each.at or 0), errors)
+    if not cause.reason:
+        return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
+    steps = "".join(f". Run `{s.command}` to {s.text}" for s in cause.steps if s.command)
+    return f"{vm.id} is already meant to run, but {cause.reason.rstrip('.')}{steps}"
+
+
+def stop(request: Request) -> Change | str:
+    vm = request.vm
+    reason = _why_not_stoppable(request, _UP if is_meant_to_stop(vm) else _UP | TRYING_TO_RUN)
+    return reason or request.change_vm(stop_step(vm), undo=start_step(vm))
+
+
+def restart(request: Request) -> Change | str:
+    vm = request.vm
+    stop, start = stop_step(vm), start_step(vm)
+    return _why_not_stoppable(request) or request.change_vm(
+        replace(stop, command=commands.for_now(stop.command, vm.id)),
+        replace(start, command=commands.permanent(start.command)),
+    )
+
+
+def power_off(request: Request) -> Change | str:
+    """Pacemaker begins to stop it first. Otherwise it would take the guest for failed, and start it
+    again."""
+    vm = request.vm
+    begin = Step(stop_step(vm).command, Outcome.STOPPING)
+    cut = Step(commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
+    if reason := _why_not_stoppable(request, _UP | {VMState.STOPPING}):
+        return reason
+    if is_meant_to_stop(vm):
+        return request.change_vm(begin, cut)  # Its earlier role would not start it again.
+    return request.change_vm(begin, cut, undo=start_step(vm))
+
+
+def begin_maintenance(request: Request) -> Change | str:
+    vm = request.vm
+    if ids := ", ".join(vm.settings.maintenance_in_the_way):
+        return f"its maintenance attribute is set in several places or under a rule: {ids}"
+    if vm.maintenance:
+        return f"{vm.id} is already in maintenance mode"
+    undo = Step(commands.restore_maintenance(vm.id, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
+    begin = Step(commands.set_maintenance(vm.id), Outcome.IN_MAINTENANCE)
+    return request.change_vm(begin, undo=undo)
+
+
+def end_maintenance(request: Request) -> Change | str:
+    vm = request.vm
+    if not vm.maintenance:
+        return f"{vm.id} is not in maintenance mode"
+    if vm.own_maintenance is None:
+        return f"{vm.id} is in maintenance mode because of its group or the defaults: end it there"
+    end = Step(commands.restore_maintenance(vm.id, None), Outcome.OUT_OF_MAINTENANCE)
+    undo = Step(restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), Outcome.IN_MAINTENANCE)
+    return request.change_vm(end, undo=undo)
+
+
+def unmanage(request: Request) -> Change | str:
+    vm = request.vm
+    if not vm.managed:
+        return f"{vm.id} is already unmanaged"
+    begin = Step(commands.set_meta(vm.id, MANAGED, "false"), Outcome.UNMANAGED)
+    undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.MANAGED)
+    return request.change_vm(begin, undo=undo)
+
+
+def manage(request: Request) -> Change | str:
+    vm = request.vm
+    if vm.managed:
+        return f"{vm.id} is already managed"
+    if vm.own_managed is None:
+        return f"{vm.id} has no is-managed=false of its own"
+    undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.UNMANAGED)
+    return request.change_vm(Step(commands.delete_meta(vm.id, MANAGED), Outcome.MANAGED), undo=undo)
+
+
+def stop_step(vm: VM) -> Step:
+    return Step(commands.set_meta(vm.id, ROLE, "Stopped"), Outcome.STOPPED)
+
+
+def start_step(vm: VM) -> Step:
+    """Takes `stop_step` back."""
+    return Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.RUNNING)
+
+
+def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> str | None:
+    vm = request.vm
+    if (down := why_no_libvirt(request.cluster, vm.node)) is not None:
+        return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
+    if vm.state not in states or len(vm.nodes) > 1:
+        return standing_text(vm)
+    return why_unmanaged(vm)
+
+
+def why_unmanaged(vm: VM) -> str | None:
+    """Why Pacemaker would neither start nor stop it."""
+    if vm.orphan:
+        return f"{vm.id} is no longer in the configuration"
+    if vm.maintenance:
+        return f"{vm.id} is in maintenance mode: Pacemaker neither starts nor stops it"
+    return None if vm.managed else f"{vm.id} is unmanaged: Pacemaker neither starts nor stops it"

@@ -1,0 +1,120 @@
+"""Revert what an abandoned evacuation of the same node has left on the VMs of other nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from backends.analysis.constraints import clearing_own
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.record import Record
+from backends.model.text import all_of, with_reason
+from backends.operations.checks.safeguards import list_releases
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import AnyProposal, Context, Proposal, describe_actions
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import why_unpredictable
+from backends.operations.workflows.evacuation.standby import list_unmet
+from backends.operations.workflows.move.clear import needs_recovery
+
+_PURPOSE = "remove the constraints of an abandoned evacuation"
+
+
+def find_left_behind(cluster: Cluster, node: str) -> tuple[Record, ...]:
+    """Return the records that an abandoned evacuation of the node has left elsewhere. Those of a
+    VM that needs a recovery first are left to `vmferry clear`."""
+    abandoned = [each for each in cluster.records if each.is_abandoned]
+    runs = {each.run for each in abandoned if _is_of_evacuation(cluster, each, node)}
+    found = []
+    for record in abandoned:
+        vm = cluster.vm(record.cause)
+        if record.run not in runs or vm is None or node in vm.nodes:
+            continue
+        if cluster.migration(vm.id) is None and not needs_recovery(cluster, record):
+            found.append(record)
+    return tuple(found)
+
+
+def _is_of_evacuation(cluster: Cluster, record: Record, node: str) -> bool:
+    if record.evacuates is not None:
+        return record.evacuates == node
+    # Earlier releases do not name the node, but the history shows where the VM came from.
+    vm = cluster.vm(record.resource)
+    if vm is None or record.prefers is None:
+        return False
+    return any(each.source == node and each.node == record.prefers for each in vm.history)
+
+
+def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command, ...]:
+    """Return one write that removes the constraints which these records name."""
+    edits: list[Command] = []
+    for record in records:
+        vm = cluster.vm(record.resource)
+        if vm is not None and record.prefers:
+            edits += clearing_own(vm, record.prefers, ())
+    return commands.together(_PURPOSE, edits)
+
+
+async def revert_left_behind(run: Run, node: str) -> str | None:
+    """Revert the records that the plan has adopted. Return a sentence if their constraints stay;
+    the other settings then go at the end of the operation."""
+
+    def list_records(cluster: Cluster) -> list[Record]:
+        return [each for each in find_left_behind(cluster, node) if each.key in run.adopted]
+
+    def list_edits(cluster: Cluster) -> tuple[Command, ...]:
+        return list_removals(cluster, list_records(cluster))
+
+    async def require_to_stay_away() -> None:
+        for action in await run.backend.simulate(list_edits(run.cluster)):
+            if action.target == node:
+                raise Refused(f"Pacemaker would {action}")
+
+    vms = [each.resource for each in list_records(run.cluster) if each.prefers]
+    if not vms:
+        return None
+    try:
+        await run.change(
+            list_edits, Stage.CLEARING, check=require_to_stay_away, taken_back=list_records
+        )
+    except Refused as error:
+        return with_reason(f"the constraints of {all_of(vms)} remain", error.what)
+    return None
+
+
+async def propose_revert(context: Context, node: str) -> Proposal[None]:
+    """Propose to end an evacuation that was abandoned after it had put the node into standby."""
+    cluster = context.backend.cluster
+    records = find_left_behind(cluster, node)
+    edits = list_removals(cluster, records)
+    write = (*list_releases(records), *edits)
+    actions = await predict_side_effects(context.backend, write, at_once=True)
+    draft = Proposal(
+        context=context,
+        plan=None,
+        run=_run,
+        goal=partial(list_unmet, node),
+        name=node,
+        title=f"Finish the abandoned evacuation of {node}",
+        label="Finish",
+        doing=f"finishing the evacuation of {node}",
+        commands=edits,
+        actions=actions,
+        adopted=records,
+        version=cluster.version,
+        effects=tuple(describe_actions(cluster, actions)),
+        refusal=why_unpredictable(cluster, actions),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: AnyProposal, run: Run) -> None:
+    node = proposal.name
+    if kept := await revert_left_behind(run.allowing(proposal.stopped), node):
+        raise WorkflowFailed(kept, fix="`vmferry clear VM` shows what would happen without them")
+    run.say(Stage.DONE, f"{node} is in standby and empty")

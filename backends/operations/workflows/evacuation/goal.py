@@ -1,0 +1,186 @@
+"""Tell the planner where the VMs of an evacuation may go, and which of them get room first."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.capacity import free_memory_bytes
+from backends.analysis.moves.footprint import on_arrival
+from backends.analysis.moves.placement import Demand, Placement, group_vms, place
+from backends.analysis.moves.verdict import refusal
+from backends.doctor.advice import adjust_verdict, failures
+from backends.model.cluster import Cluster
+from backends.model.findings import Report
+from backends.model.overview import PlanEdits
+from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.operations.states import require_vm
+from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.move.planner import (
+    Goal,
+    IsAllowed,
+    MovePlanner,
+    Targets,
+    list_arrivals,
+)
+
+_BY_STANDBY, _LIVE, _CHOSEN = range(3)
+"""Priorities. The operator's choice gets its room first."""
+
+
+class EmptyNode(Goal):
+    """Sends each VM of a node to its preferred target, or else to another that has room.
+
+    `standby`: what the scheduler would do if the node were put into standby.
+    """
+
+    def __init__(
+        self,
+        planner: MovePlanner,
+        cluster: Cluster,
+        node: str,
+        standby: Sequence[Action],
+        report: Report,
+        edits: PlanEdits,
+    ) -> None:
+        self._planner = planner
+        self._cluster = cluster
+        self._node = node
+        self._standby = standby
+        self._report = report
+        self._edits = edits
+        self._verdicts: dict[str, dict[str, Verdict]] = {}
+        self._demands: list[Demand] = []
+        self._lacks_huge_pages = False
+        self.misfits: frozenset[str] = frozenset()
+        """The VMs that overfill their targets in the last placement."""
+
+    async def find_candidates(self, wished: Targets) -> Targets:
+        """Find out where the VMs can go, and return the preferred targets: the wished ones, or else
+        the scheduler's. Other nodes are asked about only if those will not do."""
+        planned = {each.resource: each.target for each in self._standby} | dict(wished)
+        first = {}
+        for vm in on_node(self._cluster, self._node):
+            if vm.live_migration.possible is False or vm.id in self._edits.left_out:
+                continue
+            if target := planned.get(vm.id):
+                first[vm.id] = target
+        preferred = await self._keep_live(first)
+        asked = [vm for vm in first if vm not in preferred or self._edits.targets]
+        self._verdicts = await self._preview(asked)
+        self._demands = [*self._list_demands([*first], preferred)]
+        if (await self._place(self._demands)).misfits:
+            self._verdicts |= await self._preview([vm for vm in first if vm not in asked])
+            self._demands = [*self._list_demands([*first], preferred)]
+        return preferred
+
+    async def place(self, is_allowed: IsAllowed) -> Targets:
+        demands = [_restrict(each, is_allowed) for each in self._demands]
+        placement = await self._place(demands)
+        # Ordinary memory can be overcommitted, but huge pages cannot.
+        on_pages = self._report.huge_pages.needs
+        misfits = {vm: node for vm, node in placement.misfits.items() if vm not in on_pages}
+        self.misfits = frozenset(misfits)
+        self._lacks_huge_pages = misfits != placement.misfits
+        nodes = {**placement.targets, **misfits}
+        movable = (vm.id for each in demands if each.nodes for vm in each.vms)
+        return {vm: node for vm in movable if (node := nodes.get(vm))}
+
+    def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Object if a move takes a VM along that gets no huge pages. The operator decides on all
+        other side effects."""
+        if not self._lacks_huge_pages:
+            return None
+        arrivals = {a.resource: a.target for a in actions if a.target and a.target != a.source}
+        for vm, node in arrivals.items():
+            if shortage := self._report.huge_pages.describe_shortage(vm, node, arrivals):
+                return shortage
+        return None
+
+    def explain_refused_edits(self, targets: Targets) -> dict[str, str]:
+        """Say why VMs do not go where the operator has sent them."""
+        return {
+            vm: _describe_refusal(node, self._verdicts[vm].get(node))
+            for vm, node in self._edits.targets.items()
+            if vm in self._verdicts and targets.get(vm) != node
+        }
+
+    async def _keep_live(self, targets: Targets) -> Targets:
+        """Return those of these moves that would be live, and are not expected to fail."""
+        allowed = {vm: to for vm, to in targets.items() if not refusal(self._cluster, (vm,), to)}
+        actions = await self._planner.predict(allowed)
+        arrivals = list_arrivals([each for each in actions if not failures(self._report, each)])
+        return {vm: to for vm, to in allowed.items() if arrivals.get(vm) == to}
+
+    async def _preview(self, vms: Sequence[str]) -> dict[str, dict[str, Verdict]]:
+        """Return the verdicts for the operator's targets and the nodes with free memory. They leave
+        out moves back, since no VM can return to a node in standby."""
+        roomy = (
+            n.name for n in self._cluster.nodes if free_memory_bytes(n) or n.free_huge_pages_bytes
+        )
+        nodes = [*dict.fromkeys((*roomy, *self._edits.targets.values()))]
+        found = await self._planner.backend.preview_separately(vms, nodes) if vms else {}
+
+        def adjust(verdict: Verdict) -> Verdict:
+            left = {each.resource for each in verdict.actions if each.source == self._node}
+            away = (a for a in verdict.actions if a.target != self._node or a.resource not in left)
+            return adjust_verdict(
+                self._cluster, replace(verdict, actions=tuple(away)), self._report
+            )
+
+        return {vm: {node: adjust(each) for node, each in found[vm].items()} for vm in found}
+
+    def _list_demands(self, vms: Sequence[str], preferred: Targets) -> Iterator[Demand]:
+        """Yield a demand for each VM, or one for several if a move takes others along."""
+        allowed = {vm: {preferred[vm]} if vm in preferred else set() for vm in vms}
+        ties = [{vm} for vm in vms]
+        for verdict in (each for by_node in self._verdicts.values() for each in by_node.values()):
+            moved = {each.resource for each in verdict.actions}
+            if moved <= allowed.keys() and _only_migrates(verdict):
+                for vm in moved:
+                    allowed[vm].add(verdict.node)
+                if len({preferred.get(vm) for vm in moved} - {None}) < 2:
+                    ties.append(moved)
+        for names in group_vms(ties):
+            chosen = [{self._edits.targets[vm]} for vm in names if vm in self._edits.targets]
+            nodes = set.intersection(*(allowed[vm] for vm in names), *chosen)
+            yield Demand(
+                tuple(require_vm(self._cluster, vm) for vm in names),
+                tuple(sorted(nodes)),
+                preferred.get(names[0]),
+                _CHOSEN if chosen else _LIVE,
+            )
+
+    async def _place(self, demands: Sequence[Demand]) -> Placement:
+        """Place these VMs, and leave room for those that only the standby moves."""
+        demands = [each for each in demands if each.nodes]
+        decided = {vm.id for each in demands for vm in each.vms} | self._edits.left_out
+        actions = {each.resource: each for each in self._standby}
+        for vm in on_node(self._cluster, self._node):
+            action = actions.get(vm.id)
+            if vm.id in decided or action is None or action.target is None:
+                continue
+            arriving = on_arrival(vm, is_live=action.kind is ActionKind.MIGRATE)
+            demands.append(Demand((arriving,), (action.target,), action.target, _BY_STANDBY))
+        return await run_in_thread(place, self._cluster, demands, self._report.huge_pages)
+
+
+def _only_migrates(verdict: Verdict) -> bool:
+    """Return whether VMs migrate live to the verdict's node, and nothing else happens."""
+    return (
+        verdict.kind is not VerdictKind.REFUSED
+        and not (verdict.reboots or verdict.expected_failures)
+        and all((a.kind, a.target) == (ActionKind.MIGRATE, verdict.node) for a in verdict.actions)
+    )
+
+
+def _restrict(demand: Demand, is_allowed: IsAllowed) -> Demand:
+    nodes = (node for node in demand.nodes if all(is_allowed(vm.id, node) for vm in demand.vms))
+    return replace(demand, nodes=tuple(nodes))
+
+
+def _describe_refusal(node: str, verdict: Verdict | None) -> str:
+    if verdict is None:
+        return f"the scheduler gave no result for {node}"
+    return "; ".join(verdict.reasons) or f"{node} cannot take it together with the other VMs"

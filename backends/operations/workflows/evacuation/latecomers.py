@@ -1,0 +1,61 @@
+"""Finds the VMs that have come to a node since its evacuation was planned.
+
+They get moves of their own. The standby would move them too, but it also stops the node's storage,
+and Pacemaker does that even under a VM whose copy has failed.
+"""
+
+from __future__ import annotations
+
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.op_history import calls
+from backends.journal.intents import EvacuationIntent, Evacuee
+from backends.model import commands
+from backends.model.cluster import VM
+from backends.model.errors import Refused
+from backends.model.plan import Action, ActionKind
+from backends.operations.checks.bystanders import warn_of_stopped_storage
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.sending.run import Run
+from backends.operations.workflows.evacuation.fates import on_node
+
+
+async def find_latecomers(run: Run, intent: EvacuationIntent) -> list[Evacuee]:
+    """Return those that can migrate live, each with the target that the scheduler would choose.
+    Raises what `Backend.simulate` raises."""
+    # A move would replace the constraint with which a colleague has sent the VM here.
+    vms = [vm for vm in _list_unforeseen(run, intent) if not is_preferred_on(vm, intent.node)]
+    if not vms:
+        return []
+    targets = {
+        each.resource: each.target
+        for each in await _predict_standby(run, intent.node)
+        if each.kind is ActionKind.MIGRATE and each.target
+    }
+    moves = {vm.id: targets[vm.id] for vm in vms if vm.id in targets}
+    if not moves:
+        return []
+    effects = await predict_side_effects(run.backend, [commands.moves(moves)])
+    if any(each.target == intent.node and run.cluster.vm(each.resource) for each in effects):
+        return []  # Without stickiness, each VM that leaves would pull the next one here.
+    return [Evacuee(vm.id, moves[vm.id], False, calls(vm)) for vm in vms if vm.id in moves]
+
+
+async def require_safe_departure(run: Run, intent: EvacuationIntent) -> None:
+    """Raise `Refused` if the standby would stop the storage of a VM that a colleague has pinned to
+    the node since the plan. A new plan offers to move that VM first."""
+    pinned = {vm.id for vm in _list_unforeseen(run, intent) if is_preferred_on(vm, intent.node)}
+    if not pinned:
+        return
+    others = {vm.id for vm in run.cluster.vms} - pinned
+    actions = await _predict_standby(run, intent.node)
+    if warnings := await warn_of_stopped_storage(run.backend, actions, others):
+        raise Refused(warnings[0], fix="repeat the command, and check the new plan")
+
+
+def _list_unforeseen(run: Run, intent: EvacuationIntent) -> list[VM]:
+    foreseen = {each.vm for each in intent.evacuees} | {each.vm for each in run.forecasts}
+    return [vm for vm in on_node(run.cluster, intent.node) if vm.id not in foreseen]
+
+
+async def _predict_standby(run: Run, node: str) -> tuple[Action, ...]:
+    return await predict_side_effects(run.backend, [commands.standby(node, on=True)])

@@ -1,0 +1,161 @@
+"""Keep the VMs of other nodes in place while a node is emptied.
+
+Without stickiness, Pacemaker refills the node as its VMs leave. A pin is the recorded constraint of
+a move, for the node where the VM already runs. Unlike a ban, it does not hinder a failover.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+
+from backends.analysis.constraints import clearing_own
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.format import Note
+from backends.journal.intents import EvacuationIntent
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import Refused
+from backends.model.plan import Action, Command
+from backends.model.text import some_of
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.workflows.change.pins import has_pin, list_pinnable, may_pin
+from backends.operations.workflows.move.planner import AcceptedMoves, MovePlanner, list_arrivals
+
+_PINNED, _KEPT = "pinned", "still pinned"
+"""Stages of the journal's notes. A record would not do, because it ends with a hold of its VM."""
+
+Pins = Mapping[str, str]
+"""Nodes by VM."""
+
+
+async def plan_pins(
+    backend: Backend, node: str, moves: AcceptedMoves
+) -> tuple[Pins, tuple[Action, ...]]:
+    """Return the pins that these moves need, and what Pacemaker does in response to both."""
+    cluster = backend.cluster
+    drifting = list_displaced(cluster, node, moves.actions)
+    if not drifting:
+        return {}, moves.actions
+    # If only those were pinned, Pacemaker would take the next VM without stickiness instead.
+    names = drifting | {vm.id for vm in cluster.vms if vm.stickiness == 0 and vm.node != node}
+    forced: set[str] = set()
+    while True:
+        vms = _list_running(cluster, names - forced)
+        pins = {vm.id: vm.nodes[0] for vm in vms}
+        if not pins:
+            return {}, moves.actions
+        actions = await MovePlanner(backend, [commands.pin(pins)]).predict(moves.targets)
+        displaced = list_displaced(cluster, node, actions)
+        if displaced <= names and displaced.isdisjoint(pins):
+            break
+        forced |= displaced & pins.keys()  # A mandatory colocation outweighs their pins.
+        names |= displaced
+    all_arrive = moves.targets.items() <= list_arrivals(actions).items()
+    stops_more = {*stopped_guests(cluster, actions)} - {*stopped_guests(cluster, moves.actions)}
+    is_better = all_arrive and not stops_more and len(displaced) < len(drifting)
+    if is_better and await may_pin(backend, vms):
+        return pins, actions
+    return {}, moves.actions
+
+
+def list_displaced(cluster: Cluster, node: str, actions: Sequence[Action]) -> set[str]:
+    """Return the VMs of other nodes that these actions move or stop."""
+    others = {vm.id for vm in cluster.vms if vm.node not in (None, node)}
+    return others & {each.resource for each in actions}
+
+
+def _list_running(cluster: Cluster, names: Iterable[str]) -> list[VM]:
+    """Return those of these VMs that can be pinned, and that Pacemaker could move."""
+    vms = list_pinnable(cluster, sorted(names))
+    return [vm for vm in vms if vm.managed and not vm.maintenance and vm.nodes == (vm.node,)]
+
+
+async def set_pins(run: Run, node: str, pins: Pins) -> None:
+    """Set these pins in one write, and take over those that the node's last evacuation has left.
+    Raises what `Run.change` raises."""
+    if left := _find_left(run, node):
+        run.entry.note(_PINNED, "the last evacuation has left pins", places=tuple(left.items()))
+    if not pins:
+        return
+
+    def list_due(cluster: Cluster) -> dict[str, str]:
+        # A colleague may have moved a VM since the plan. Its pin would move it back.
+        return {vm.id: pins[vm.id] for vm in _list_running(cluster, pins) if vm.node == pins[vm.id]}
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        due = list_due(cluster)
+        return [commands.pin(due)] if due else []
+
+    async def write_journal() -> None:
+        run.entry.note(_PINNED, "pinning VMs", places=tuple(list_due(run.cluster).items()))
+
+    await run.allowing(()).change(list_edits, Stage.PREPARING, check=write_journal)
+
+
+def find_pins(run: Run) -> Pins:
+    """Return the pins of this evacuation that are still set."""
+    return _read_pins(run.cluster, run.entry.notes, _PINNED)
+
+
+def _find_left(run: Run, node: str) -> Pins:
+    if not any(has_pin(vm, vm.node) for vm in run.cluster.vms if vm.node):
+        return {}  # This spares the search of the journal.
+    for intent, lines in run.journal.finished_entries(run.cluster):
+        if isinstance(intent, EvacuationIntent) and intent.node == node:
+            return _read_pins(run.cluster, (e for e in lines if isinstance(e, Note)), _KEPT)
+    return {}
+
+
+def _read_pins(cluster: Cluster, notes: Iterable[Note], stage: str) -> Pins:
+    noted: dict[str, str] = {}
+    for note in notes:
+        if note.stage == stage:
+            noted.update(note.places)
+    return {vm: node for vm, node in noted.items() if has_pin(cluster.vm(vm), node)}
+
+
+def list_removals(run: Run, vms: Iterable[str]) -> list[Command]:
+    """Return the edits that remove the pins of these VMs."""
+    pins, edits = find_pins(run), []
+    for vm in vms:
+        if vm in pins:
+            edits += clearing_own(require_vm(run.cluster, vm), pins[vm], ())
+    return edits
+
+
+async def remove_pins(run: Run, *, may_migrate: bool) -> None:
+    """Remove the pins in one write, except those without which a guest would be stopped.
+    `may_migrate`: whether VMs may migrate because of that. If not, all pins stay or none."""
+    vms = await _choose_removable(run, may_migrate=may_migrate)
+    if vms:
+        with suppress(Refused):  # The last line names the pins that stay.
+            await run.allowing(()).change(lambda _: list_removals(run, vms), Stage.CLEARING)
+    if kept := find_pins(run):
+        run.entry.note(_KEPT, "pins remain", places=tuple(kept.items()))
+
+
+async def _choose_removable(run: Run, *, may_migrate: bool) -> list[str]:
+    vms = [*find_pins(run)]
+    while vms:
+        actions = await predict_side_effects(run.backend, list_removals(run, vms), at_once=True)
+        if list_arrivals(actions) and not may_migrate:
+            return []
+        stopped = {*stopped_guests(run.cluster, actions)}
+        if not stopped:
+            return vms
+        if stopped.isdisjoint(vms):
+            return []  # It is not known which pin protects that guest.
+        vms = [vm for vm in vms if vm not in stopped]
+    return []
+
+
+def describe_pins(run: Run) -> list[str]:
+    """Return a clause for the last line, if pins remain."""
+    if not (vms := [*find_pins(run)]):
+        return []
+    return [f"constraints keep {some_of(vms)} in place until a full evacuation or `vmferry clear`"]

@@ -1,0 +1,309 @@
+"""Proposes to empty a node. The fallback moves only the VMs that migrate live and fit."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+
+from backends.aio.race import cancel
+from backends.analysis.health.leftovers import advise_on_record, describe_record
+from backends.analysis.health.text import step_text
+from backends.analysis.moves.batches import needs_own_batch
+from backends.analysis.overview import describe_shortages
+from backends.journal.intents import EvacuationIntent
+from backends.model import commands
+from backends.model.audit import PlannedMoves, Shutdown
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused
+from backends.model.keys import own_key
+from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.model.text import bytes_text, some_of
+from backends.operations.checks.measurements import sample_guests
+from backends.operations.checks.turns import find_tied
+from backends.operations.planning.completion import advise, complete, expect_protection, with_report
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.spec import OperationSpec, Order, PastAction
+from backends.operations.progress import Progress, Stage
+from backends.operations.sending.marks import why_reserved
+from backends.operations.sending.run import Run
+from backends.operations.states import require_node, require_vm
+from backends.operations.workflows.evacuation.abandoned import (
+    find_left_behind,
+    list_removals,
+    revert_left_behind,
+)
+from backends.operations.workflows.evacuation.fates import (
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+    describe_strays,
+    on_node,
+)
+from backends.operations.workflows.evacuation.prediction import (
+    objection,
+    plan_evacuation,
+    without_harmful_moves,
+)
+from backends.operations.workflows.evacuation.run import Evacuation, finish_evacuation
+from backends.operations.workflows.evacuation.standby import describe_remaining, list_unmet
+from backends.operations.workflows.evacuation.width import choose_at_once
+from backends.operations.workflows.move.queue import MoveQueue
+
+_FATES = {Outcome.REBOOT: Fate.RESTARTS, Outcome.STOP: Fate.STOPS, Outcome.STAY: Fate.STAYS}
+
+
+async def propose_evacuation(
+    context: Context,
+    node: str,
+    way: EvacuationWay = EvacuationWay.VM_BY_VM,
+    *,
+    protect: bool = False,
+    at_once: int | None = None,
+    on_queue: Callable[[MoveQueue], None] = lambda _: None,
+) -> Proposal[EvacuationPlan]:
+    """Propose to empty a node. `on_queue` receives the queue of moves before the queue runs. Raises
+    what `plan_evacuation` raises."""
+    backend = context.backend
+    if reason := objection(await backend.wait_for_answer(), node):
+        raise Refused(reason, where=node)
+    edits = context.edits if way is EvacuationWay.VM_BY_VM else NO_EDITS
+    able = [vm for vm in on_node(backend.cluster, node) if vm.live_migration.possible]
+    sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
+    try:
+        context = await with_report(context, awaits_jobs=True)
+        plan, shutdown = await asyncio.gather(
+            plan_evacuation(backend, node, context.report, protect=protect, edits=edits, way=way),
+            _judge_shutdown(context, node),
+        )
+        await sampling
+    finally:
+        await cancel(sampling)
+    reserved = why_reserved(require_node(context.backend.cluster, node))
+    warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
+    plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
+    cluster = expect_protection(context, (each.vm for each in plan.vms), permanent=protect)
+    alone = await find_tied(backend, [move.vm for move in plan.moves])
+    alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
+    vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
+    plan = replace(plan, vms=tuple(vms))
+    if at_once is None and way is EvacuationWay.VM_BY_VM:
+        at_once = await choose_at_once(context, plan)
+    plan = replace(plan, at_once=at_once or plan.at_once)
+    whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
+    if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
+        return await whole
+
+    async def others() -> Proposal[EvacuationPlan]:
+        part = await without_harmful_moves(context.backend, plan)
+        return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
+
+    proposal, fallback = await asyncio.gather(whole, others())
+    if proposal.overview and (short := describe_shortages(proposal.overview.memory)):
+        remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
+        fallback = replace(fallback, effects=(*fallback.effects, remark))
+    if (why := proposal.refusal) is not None and fallback.refusal is None:
+        fallback = replace(fallback, warnings=(f"a standby is refused: {why}", *fallback.warnings))
+    return replace(proposal, fallback=fallback)
+
+
+async def _judge_shutdown(context: Context, node: str) -> Shutdown:
+    """Check whether the node may be rebooted or switched off, as most evacuated nodes are."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.shutdown import judge_shutdowns
+
+    return (await judge_shutdowns(context.backend, [node], context.report))[node]
+
+
+def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
+    reasons = "; ".join((*shutdown.objections, *shutdown.waits))
+    if reasons:
+        return f"do not reboot {node} or power it off, because {reasons}"
+    if questions := ", and ".join(shutdown.unchecked):
+        return f"do not reboot {node} or power it off before you have checked {questions}"
+    return None
+
+
+def _draft(
+    context: Context,
+    plan: EvacuationPlan,
+    way: EvacuationWay,
+    on_queue: Callable[[MoveQueue], None],
+    *,
+    allow_reboot: bool,
+) -> Proposal[EvacuationPlan]:
+    cluster, node = context.backend.cluster, plan.node
+    sent, standby = plan.commands(way, allow_reboot=allow_reboot), commands.standby(node, on=True)
+    is_whole = standby in sent
+    stopped = plan.interrupted(way) if is_whole else ()
+    targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
+    forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
+    loads, objections = plan.loads(way), plan.objections if is_whole else ()
+    overfilled = tuple(load.node for load in loads if is_whole and load.fits is False)
+    harm = " and stop guests" if stopped else " and overfill" if overfilled else ""
+    actions = plan.actions(way, standby=is_whole)
+    adopted = find_left_behind(cluster, node)
+    reverted = {each.resource for each in actions} | {each.cause for each in adopted}
+    return Proposal(
+        context=context,
+        plan=plan,
+        run=partial(_run, way, on_queue),
+        goal=partial(list_unmet, plan.node),
+        name=node,
+        title=f"Evacuate {node} {way.value}",
+        label=f"Evacuate{harm}" if is_whole else "Move the others",
+        doing=f"evacuating {node}",
+        commands=(*sent, *list_removals(cluster, adopted)),
+        adopted=adopted,
+        evacuates=node,
+        has_checklist=True,
+        main_commands=(standby,) if is_whole else (),
+        actions=actions,
+        protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
+        audited=PlannedMoves(targets, sent),
+        version=plan.version,
+        effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
+        rows=tuple(_list_rows(cluster, plan, way, is_whole=is_whole)),
+        editable=Editable.ALL if way is EvacuationWay.VM_BY_VM and plan.vms else Editable.NOTHING,
+        at_once=plan.at_once,
+        warnings=(
+            *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
+            *plan.warnings,
+            *_describe_abandoned(cluster, reverted),
+            *(_describe_load(load) for load in loads if load.fits is None),
+        ),
+        steps=tuple(command.purpose for command in sent),
+        risks=tuple(_describe_load(load) for load in loads if load.fits is False),
+        overfilled=overfilled,
+        refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
+        stopped=stopped,
+    )
+
+
+def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[str]:
+    """Describe the records of abandoned operations, such as that of a VM which needs a
+    recovery. `adopted`: the VMs whose records this evacuation reverts itself."""
+    by_run: dict[str, list[Record]] = {}
+    for record in cluster.records:
+        if record.is_abandoned and record.cause not in adopted:
+            by_run.setdefault(record.run, []).append(record)
+    for records in by_run.values():
+        yield f"{describe_record(*records)}; {step_text(advise_on_record(cluster, records[0]))}"
+
+
+def _list_rows(
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+) -> Iterator[Row]:
+    """Yield the VMs that do not migrate live, each with the reason."""
+    for each in plan.vms:
+        outcome, target = each.fate(way), each.goes_to(way)
+        if outcome is Outcome.LIVE or (each.is_elsewhere and not is_whole):
+            continue
+        source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
+        row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
+        if outcome is Outcome.STAY:
+            yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
+        elif is_whole:
+            yield row
+        else:
+            would = (
+                "stop it"
+                if outcome is Outcome.STOP
+                else f"restart it on {target or 'another node'}"
+            )
+            why = f"{row.why}; a standby would {would}"
+            yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
+
+
+def _effects(
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+) -> Iterator[Remark]:
+    node, stopped = plan.node, plan.interrupted(way)
+    count = sum(not each.is_elsewhere for each in plan.vms)
+    yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
+    if not is_whole:
+        unless = f"unless you confirm the stop of {some_of(stopped)}"
+        when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
+        yield Remark(f"{node} is not put into standby {when}", Level.CAUTION)
+    if plan.pins:
+        until = "meanwhile" if is_whole else f"until {node} is fully evacuated"
+        yield Remark(f"constraints keep {some_of([*plan.pins])} in place {until}")
+    for action in plan.side_effects(way, standby=is_whole):
+        onto = ", onto the node that is being emptied" if action.target == node else ""
+        level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
+        yield Remark(f"also: {action}{onto}", level)
+
+
+def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
+    if way is EvacuationWay.STANDBY:
+        return "Pacemaker moves all VMs at once"
+    if not plan.moves:
+        is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
+        return "the standby moves them" if is_any_live else "none moves live"
+    together = sum(not each.alone for each in plan.vms) > 1 and plan.at_once > 1
+    return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
+
+
+def _describe_load(load: Memory) -> str:
+    pages = " of huge pages" if load.huge_pages else ""
+    needed = f"{load.node}: {bytes_text(load.added)}{pages} needed"
+    if load.free is None:
+        return f"{needed}; how much is free is not known"
+    return f"{needed}, {bytes_text(load.free)} free"
+
+
+async def _run(
+    way: EvacuationWay,
+    on_queue: Callable[[MoveQueue], None],
+    proposal: Proposal[EvacuationPlan],
+    run: Run,
+) -> None:
+    context, plan = proposal.context, proposal.plan
+    results: list[Progress] = []
+
+    def hold_result(progress: Progress) -> None:
+        is_result = progress.stage is Stage.DONE and not progress.vm
+        (results.append if is_result else run.report)(progress)
+
+    evacuation = Evacuation(
+        replace(run, report=hold_result),
+        plan,
+        way,
+        allow_reboot=bool(proposal.stopped),
+        advised=partial(advise, context),
+    )
+    if evacuation.queue is not None and plan.moves:
+        on_queue(evacuation.queue)
+    await evacuation.run()
+    kept = await revert_left_behind(run, plan.node)
+    if context.report and (context.report.servers or context.report.replicas):
+        # The storage on the nodes may have lost a replica since the plan.
+        context = await with_report(replace(context, report=None))
+    shutdown = await _judge_shutdown(context, plan.node)
+    advice = _why_stay_up(plan.node, shutdown)
+    if advice is None and shutdown.waits_for_all:
+        advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
+    left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.adopted})]
+    for result in results:
+        run.report(
+            replace(result, text="; ".join(filter(None, (result.text, advice, kept, *left))))
+        )
+
+
+def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:
+    node = cluster.node(intent.node)
+    if node is None or not node.standby:
+        why = f"{intent.node} is not in standby; {own_key('b')} on the board moves its VMs back"
+        return replace(past, why_not=why)
+    return replace(past, standby=node.name)
+
+
+EVACUATION = OperationSpec(
+    EvacuationIntent,
+    lambda intent: f"evacuating {intent.node}",
+    finish_evacuation,
+    Order.NODES,
+    undo=_undo,
+)

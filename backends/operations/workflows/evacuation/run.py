@@ -1,0 +1,245 @@
+"""Evacuate a node: every guest that can migrate live does so, and the node ends in standby."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from backends.analysis.constraints import removable
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.moves.queue import ItemState, Move
+from backends.analysis.op_history import calls
+from backends.analysis.stops import stopped_guests
+from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
+from backends.journal.store import Journal
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.progress import Stage, note
+from backends.operations.sending.run import Run
+from backends.operations.workflows.evacuation.fates import (
+    EvacuatedVM,
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+    on_node,
+)
+from backends.operations.workflows.evacuation.latecomers import find_latecomers
+from backends.operations.workflows.evacuation.pins import find_pins, remove_pins, set_pins
+from backends.operations.workflows.evacuation.prediction import objection
+from backends.operations.workflows.evacuation.standby import (
+    clear,
+    close_and_report,
+    describe_remaining,
+    describe_stopped_queue,
+    finish_partial,
+    follow,
+    give_up,
+    has_move_constraint,
+    moved_by,
+    still_there,
+    to_standby,
+    wait_for_copies,
+)
+from backends.operations.workflows.move.control import ABORTED
+from backends.operations.workflows.move.queue import MoveQueue, within
+
+
+class Evacuation:
+    """One evacuation. With `EvacuationWay.VM_BY_VM` it has a `queue`, which can be watched, paused
+    and stopped.
+
+    `allow_reboot`: the operator confirmed that the guests which cannot migrate live are stopped.
+    `advised`: see `MoveQueue`. `before_standby` raises `Refused` if the node has to stay in
+    service after all.
+    """
+
+    def __init__(
+        self,
+        run: Run,
+        plan: EvacuationPlan,
+        way: EvacuationWay,
+        *,
+        allow_reboot: bool = False,
+        advised: Callable[[Verdict], Verdict] | None = None,
+        before_standby: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._before_standby = before_standby
+        self._run = run
+        self._plan = plan
+        self._way = way
+        self._allow_reboot = allow_reboot
+        self.queue: MoveQueue | None = None
+        if way is EvacuationWay.VM_BY_VM:
+            consented = plan.interrupted(way) if allow_reboot else ()
+            moves = [
+                replace(move, reboots=consented)
+                for move in plan.moves
+                if _is_on(run.cluster, move.vm, plan.node)
+            ]
+            self.queue = MoveQueue(
+                run.backend, moves, within(run), limit=plan.at_once, advised=advised
+            )
+
+    async def run(self) -> None:
+        """Evacuate the node. Reports about the node itself have an empty `vm`.
+
+        Raises `Refused` before anything was sent; `WorkflowFailed`, which says which VMs are still
+        there, afterwards.
+        """
+        if self._run.cluster.migrations:
+            await self._run.wait_for_migrations()  # one may have begun while the plan was open
+        plan, way, cluster = self._plan, self._way, await self._run.backend.wait_for_answer()
+        if reason := objection(cluster, plan.node):
+            raise Refused(reason, where=plan.node)
+        forbidding = plan.forbidding_standby(way)
+        if forbidding and way is EvacuationWay.STANDBY:
+            raise Refused(describe_remaining(plan.node, forbidding), where=plan.node)
+        stopped = plan.interrupted(way)
+        if stopped and way is EvacuationWay.STANDBY and not self._allow_reboot:
+            raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
+        confirmed = stopped if self._allow_reboot else ()
+        await self._run.require_permission(plan.commands(way, allow_reboot=self._allow_reboot))
+        trips = ((vm, each.goes_to(way)) for each in plan.vms if (vm := cluster.vm(each.vm)))
+        evacuees = (
+            *(
+                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), self._list_removable(vm, to))
+                for vm, to in trips
+            ),
+            *_left_of_the_last(cluster, self._run.journal, plan),
+        )
+        staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
+        unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
+        staying += unmoved if staying else forbidding
+        intent = EvacuationIntent(node=plan.node, way=way.value, evacuees=evacuees)
+        with self._run.begin(intent) as part, part.life.evacuating(plan.node):
+            await self._carry_out(part, intent, staying)
+
+    def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
+        if vm.node not in (None, self._plan.node):
+            return ()  # A colleague has moved it while the plan was open, perhaps to that target.
+        return removable(vm, target, self._run.bans)
+
+    async def _carry_out(
+        self, run: Run, intent: EvacuationIntent, staying: Sequence[EvacuatedVM]
+    ) -> None:
+        node, queue = intent.node, self.queue
+        residents = {vm.id for vm in on_node(run.cluster, node)}
+        try:
+            await set_pins(run, node, self._plan.pins if queue is not None else {})
+            if queue is not None:
+                await queue.run(run.report)
+                await self._move_restarted(queue)
+        except VmferryError as failure:
+            await give_up(run, intent, failure)
+        await wait_for_copies(run, Stage.PREPARING)
+        remaining = still_there(run.cluster, node, staying)
+        arrivals = [
+            f"{vm.id} has migrated onto {node} to make room"
+            for vm in on_node(run.cluster, node)
+            if remaining and vm.id not in residents
+        ]
+        own = describe_remaining(node, [each for each in remaining if each.vm in residents])
+        stays = "; ".join(filter(None, (own, *arrivals)))
+        # The standby's own check would miss these stops, because they come after it.
+        late = stopped_guests(run.cluster, self._plan.by_clearing)
+        if not stays and (unconfirmed := [each.vm for each in staying if each.vm in late]):
+            stays = f"a complete evacuation would stop {all_of(unconfirmed)}"
+        if queue is not None and queue.state.stopped is not None:
+            stays = describe_stopped_queue(run.cluster, node)
+        if stays:
+            await finish_partial(run, intent, stays)
+            return
+        if queue is not None:
+            intent = await self._move_latecomers(run, intent)
+        intent = await to_standby(run, intent, self._before_standby)
+        await _finish(run.allowing(intent.consented) if late else run, intent)
+
+    async def _move_restarted(self, queue: MoveQueue) -> None:
+        """Move the VMs that were stopped in their turn, and run on the node again. Like latecomers,
+        they should not leave with the standby."""
+        run, node = self._run, self._plan.node
+        here = {
+            vm.id
+            for vm in on_node(run.cluster, node)
+            if not vm.is_disabled and not is_preferred_on(vm, node)
+        }
+        skipped = queue.state.having(ItemState.SKIPPED)
+        moves = [item.move for item in skipped if item.vm in here and item.text != ABORTED]
+        if moves and queue.state.stopped is None:
+            await MoveQueue(run.backend, moves, within(run), limit=1).run(run.report)
+
+    async def _move_latecomers(self, run: Run, intent: EvacuationIntent) -> EvacuationIntent:
+        """Move the VMs that have arrived since the plan, and return the intent with them."""
+        try:
+            while latecomers := await find_latecomers(run, intent):
+                run.entry.note(Stage.PREPARING, "VMs have arrived", evacuees=tuple(latecomers))
+                intent = replace(intent, evacuees=(*intent.evacuees, *latecomers))
+                moves = []
+                for each in latecomers:
+                    text = f"{each.vm} has come to {intent.node} since the plan, and leaves too"
+                    run.report(note(each.vm, text))
+                    moves.append(Move(each.vm, each.target or "", VerdictKind.RETURNS, keep=True))
+                await MoveQueue(run.backend, moves, within(self._run), limit=1).run(run.report)
+                await wait_for_copies(run, Stage.PREPARING)
+        except VmferryError as failure:
+            await give_up(run, intent, failure)
+        return intent
+
+
+def _is_on(cluster: Cluster, name: str, node: str) -> bool:
+    """Return whether the VM is still there. It may have left while the plan was open."""
+    vm = cluster.vm(name)
+    return vm is not None and vm.node == node
+
+
+def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacuee, ...]:
+    """The VMs that were on the node when it was last evacuated, even if that took several attempts.
+    The result is empty if the journal no longer has them."""
+    found: list[Evacuee] = []
+    for intent in journal.finished(cluster):
+        if isinstance(intent, EvacuationIntent) and intent.node == node:
+            found.extend(intent.evacuees)
+        elif isinstance(intent, UnstandbyIntent) and intent.node == node and found:
+            break
+    return tuple({evacuee.vm: evacuee for evacuee in reversed(found)}.values())
+
+
+def _left_of_the_last(
+    cluster: Cluster, journal: Journal, plan: EvacuationPlan
+) -> Iterator[Evacuee]:
+    """The VMs that a constraint of an earlier, incomplete evacuation still keeps away from the
+    node."""
+    here = {leaving.vm for leaving in plan.vms}
+    for evacuee in last_evacuees(journal, cluster, plan.node):
+        vm = cluster.vm(evacuee.vm)
+        if vm is not None and vm.id not in here and has_move_constraint(vm, evacuee.target):
+            own = (each for each in vm.constraints if each.kind is ConstraintKind.PREFER)
+            yield replace(evacuee, reboot=False, calls=calls(vm), removed=(*evacuee.removed, *own))
+
+
+async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
+    """Finish an interrupted evacuation if the node is in standby; otherwise give it up.
+
+    VMs that had not begun to move are not moved, since the operator may no longer want that. Raises
+    `WorkflowFailed`, which names the VMs that are still on the node.
+    """
+    await run.wait_for_migrations()
+    known = run.cluster.node(intent.node)
+    if known is None or known.standby:
+        await _finish(run, intent)
+        return
+    if not moved_by(run, intent):
+        await remove_pins(run, may_migrate=True)
+    if not moved_by(run, intent) and not find_pins(run):
+        run.entry.close("nothing had moved")
+        run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
+    else:
+        await give_up(run, intent, WorkflowFailed("the evacuation ended early"))
+
+
+async def _finish(run: Run, intent: EvacuationIntent) -> None:
+    outcomes = await follow(run, intent)
+    await clear(run, intent)
+    close_and_report(run, intent, outcomes)

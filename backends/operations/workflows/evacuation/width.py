@@ -1,0 +1,52 @@
+"""Chooses how many VMs of an evacuation migrate in parallel."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backends.analysis.moves.estimate import (
+    AUTO_CONVERGE,
+    estimate_total_s,
+    fit_options,
+    fit_timeout_s,
+)
+from backends.model.cluster import VM
+from backends.model.migration import Estimate
+from backends.operations.checks.measurements import estimate_migrations
+from backends.operations.planning.proposal import Context
+from backends.operations.states import require_vm
+from backends.operations.workflows.evacuation.fates import EvacuationPlan
+
+MOST_AT_ONCE = 4
+"""By default, Pacemaker runs no more actions than this on a node with two cores."""
+
+
+async def choose_at_once(context: Context, plan: EvacuationPlan) -> int:
+    """Return the plan's number, or a higher one if the cluster has no `migration-limit`, and
+    earlier migrations show that the line bears it and that it saves time."""
+    backend, alone = context.backend, [each.vm for each in plan.vms if each.alone]
+    trips = [(require_vm(backend.cluster, move.vm), move.node) for move in plan.moves]
+    together = [vm for vm, _ in trips if vm.id not in alone]
+    if backend.cluster.migration_limit is not None:
+        return plan.at_once
+    for width in range(min(MOST_AT_ONCE, len(together)), plan.at_once, -1):
+        found = await estimate_migrations(backend, context.journal, trips, context.policy, width)
+        wide_s, usual_s = (estimate_total_s(found, alone, each) for each in (width, plan.at_once))
+        if wide_s and usual_s and wide_s < usual_s and _is_bearable(together, found):
+            return width
+    return plan.at_once
+
+
+def _is_bearable(vms: Sequence[VM], estimates: Sequence[Estimate]) -> bool:
+    """Whether each of these copies finishes even in the worst case, unthrottled and within the VM's
+    own timeout."""
+    by_vm = {each.vm: each for each in estimates}
+    return all(
+        (estimate := by_vm[vm.id]).finishes
+        and estimate.worst is not None
+        and not estimate.worst.stalls
+        and vm.migrate_to_timeout_s is not None
+        and fit_timeout_s(vm, estimate) is None
+        and AUTO_CONVERGE not in fit_options(vm, estimate)
+        for vm in vms
+    )

@@ -1,0 +1,90 @@
+"""Propose to move the former VMs of a node back to it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from backends.aio.race import cancel
+from backends.model.cluster import Cluster, ConstraintKind
+from backends.model.errors import Refused
+from backends.model.overview import Fate, Row
+from backends.model.plan import Verdict
+from backends.model.replace import replace
+from backends.operations.checks.measurements import sample_guests
+from backends.operations.planning.completion import with_report
+from backends.operations.planning.proposal import (
+    Context,
+)
+from backends.operations.states import require_vm
+from backends.operations.workflows.change.bans import is_in_force
+from backends.operations.workflows.former_vms import FormerVMs
+from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_moves
+from backends.operations.workflows.move.returns import plan_returns
+
+
+class NothingReturns(Refused):
+    """The VMs that are still away stay there for ordinary reasons, and not because of a fault."""
+
+
+async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
+    """Propose to move a node's former VMs back. Raises `Refused` if none can return, which is
+    `NothingReturns` only if the list is known to be complete."""
+    if not former.away:
+        former.require_complete()
+        raise NothingReturns(former.describe_none_away())
+    away = filter(None, map(context.backend.cluster.vm, former.away))
+    able = [vm for vm in away if vm.node and vm.live_migration.possible]
+    sampling = asyncio.create_task(sample_guests(context.backend, able))  # for the forecast
+    try:
+        context = await with_report(context, awaits_jobs=True)
+        cluster, node = context.backend.cluster, former.node
+        returns = await plan_returns(context, _list_homes(cluster, node, former.away))
+        await sampling
+    finally:
+        await cancel(sampling)
+    verdicts, staying = returns.verdicts, dict(returns.staying)
+    for vm, ban in _find_bans(cluster, node, former.away).items():
+        staying[vm] = f"{ban} bans it from {node}"
+    if not verdicts:
+        reasons = "".join(f". {vm} stays ({why})" for vm, why in staying.items())
+        what = f"no VM can move back to {node} any more{reasons}"
+        if returns.has_faults:
+            raise Refused(what)
+        former.require_complete()
+        raise NothingReturns(what)
+    staying |= dict.fromkeys(filter(cluster.vm, former.down), "it is not running")
+    rows = [
+        Row(vm, Fate.STAYS, require_vm(cluster, vm).node, why=why) for vm, why in staying.items()
+    ]
+    title, options = f"Move VMs back to {node}", MoveOptions(are_optional=True)
+    proposal = await propose_moves(context, title, [*verdicts.values()], options, rows=rows)
+    if former.doubt:
+        return replace(proposal, warnings=(former.describe_doubt(), *proposal.warnings))
+    return proposal
+
+
+async def find_returns(context: Context, node: str, vms: Sequence[str]) -> dict[str, Verdict]:
+    """Return the verdicts of those VMs that can migrate back live, and fit together."""
+    homes = _list_homes(context.backend.cluster, node, vms)
+    if not homes:
+        return {}
+    return (await plan_returns(await with_report(context), homes)).verdicts
+
+
+def _find_bans(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
+    """Return the id of each VM's ban from the node. A move by name may lift one, but in a failback
+    the operator has not named the VM."""
+    bans = {}
+    for vm in filter(None, map(cluster.vm, vms)):
+        for each in vm.constraints:
+            if each.kind is ConstraintKind.BAN and each.node == node and is_in_force(cluster, each):
+                bans[vm.id] = each.id
+    return bans
+
+
+def _list_homes(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
+    """Return the node for each VM that still runs on another, and has no ban from it."""
+    bans = _find_bans(cluster, node, vms)
+    known = filter(None, map(cluster.vm, vms))
+    return {vm.id: node for vm in known if vm.node not in (None, node) and vm.id not in bans}

@@ -1,0 +1,318 @@
+"""Find out whether the cluster's fence device really cuts the power of a node.
+
+The device's own word proves nothing: only a new boot id does. A device that reports success and
+cuts nothing lets Pacemaker start the VMs of a lost node a second time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
+
+from msgspec import Struct
+
+from backends.aio.limits import stretch
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.history.protocol import HasHistory
+from backends.journal.intents import FenceTestIntent
+from backends.journal.store import Journal, JournalEntry, Note
+from backends.model import commands
+from backends.model.audit import Shutdown
+from backends.model.cluster import Cluster, Fencing
+from backends.model.cluster_shell import in_shell
+from backends.model.errors import (
+    CommandFailed,
+    Refused,
+    TimedOut,
+    VmferryError,
+    WorkflowFailed,
+)
+from backends.model.failures import cite
+from backends.model.fencings import list_new_fencings
+from backends.model.plan import Command
+from backends.model.resources import ChangedOption
+from backends.model.text import all_of, with_reason
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.spec import OperationSpec, Order
+from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.sending.marks import why_reserved
+from backends.operations.sending.run import Run
+from backends.operations.states import require_node, settled
+from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.reboot.boot_id import (
+    boot_id,
+    require_empty,
+    wait_for_new_boot,
+)
+from backends.operations.workflows.reboot.own_node import (
+    fencing_warnings,
+    find_own_node,
+)
+from backends.operations.workflows.reboot.readiness import (
+    ask_shutdown,
+    let_pass,
+    require_no_departure,
+    wait_until_dispensable,
+)
+from backends.operations.workflows.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
+from backends.operations.workflows.reboot.schedule import is_over, voters, why_not_now
+from backends.pacemaker.cib.resource_settings import parse_resource_settings
+from backends.pacemaker.config.defaults import RENAMED
+
+PROVEN, DISPROVEN = "fencing proven", "fencing disproven"
+"""The stages of the last note of a test."""
+CUT_WITHIN_S = 60.0
+"""How long after its success a device may take to cut the power."""
+FENCED_WITHIN_S = 3600.0
+"""Long, because each level of a topology has a timeout and a delay of its own."""
+_ASK_EVERY_S = 2.0
+
+
+class FenceTest(Struct, frozen=True):
+    fence: Command
+    start: tuple[Command, ...] = ()
+    """Bring the node back into the cluster, if it does not join by itself."""
+    warnings: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    """What nobody can tell about the storage on the node."""
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        return (self.fence, *self.start)
+
+
+async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]:
+    """Raises what `plan_fence_test` raises."""
+    plan = await plan_fence_test(context.backend, node)
+    draft = Proposal(
+        context=context,
+        plan=plan,
+        run=_run,
+        name=node,
+        title=f"Cut the power to {node}",
+        label="Cut the power",
+        doing=f"testing the fence device of {node}",
+        commands=plan.commands,
+        warnings=plan.warnings,
+        not_checked=plan.unchecked,
+        needs_unchecked=bool(plan.unchecked),
+        effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: Proposal[FenceTest], run: Run) -> None:
+    await prove_fencing(run, proposal.name, proposal.plan)
+
+
+async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
+    """The commands that test the fence device of this node. Raises `Unknown`, and `Refused` with
+    the reason why the node must not lose its power now."""
+    cluster = await backend.settled()
+    if (reason := objection(cluster, node)) is not None:
+        raise Refused(reason, where=node)
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.fencing import why_no_power_cut, why_stays_off
+    from backends.audit.survey import survey_nodes
+
+    settings = await run_in_thread(parse_resource_settings, await backend.configuration())
+    options = {RENAMED.get(each.name, each.name): each for each in settings.options}
+    _require_no_panic(options.get("fence-reaction"))
+    survey, shutdown = await survey_nodes(backend, cluster), await ask_shutdown(backend, node)
+    if reason := "; ".join(shutdown.objections) or why_no_power_cut(survey.fencing, node):
+        raise Refused(reason, where=node)
+    await require_empty(backend, node)
+    others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
+    if not others:
+        raise Refused("no other node could fence it", where=node)
+    start, sbd = shutdown.start, survey.sbd.get(node)
+    if sbd is not None and sbd.disks and sbd.starts_only_clean:
+        start = start or (commands.start_units(node, ["pacemaker"]),)
+        start = (commands.clear_sbd_slot(node, sbd.disks), *start)
+    warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
+    if stays_off := why_stays_off(survey.fencing, node):
+        warnings = (stays_off, *warnings)
+    elif sbd is not None and sbd.may_rejoin_too_soon and not start:
+        too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
+        warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
+    warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
+    return FenceTest(commands.fence(node, others[0]), start, warnings, shutdown.unchecked)
+
+
+def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
+    yield from shutdown.remarks
+    if shutdown.cluster_filesystems:
+        yield (
+            f"it still has {all_of(shutdown.cluster_filesystems)} mounted: the disks of guests "
+            "there hang until another node has recovered its journal"
+        )
+    if action is not None:
+        yield f"this proves the action reboot, but the cluster uses {action.name}={action.value}"
+
+
+def _require_no_panic(reaction: ChangedOption | None) -> None:
+    """Raises `Refused` if a device that cuts nothing would pass the test."""
+    if reaction is not None and reaction.value.lower() == "panic":
+        raise Refused(
+            f"with {reaction.name}=panic a node reboots itself when it hears that it was fenced, "
+            "so a new boot id proves nothing",
+            fix=f"set {reaction.name}=stop during the test",
+        )
+
+
+def objection(cluster: Cluster, name: str) -> str | None:
+    """Why the power of this node must not be cut now; `None` if it may. Raises `Unknown`."""
+    node = require_node(cluster, name)
+    if not node.standby or on_node(cluster, name):
+        return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
+    if cluster.fencing_enabled is False:
+        return "fencing is off (stonith-enabled=false)"
+    mark = node.rolling_reboot or ""
+    return why_reserved(node) or why_not_now(cluster, name, mark, voters(cluster))
+
+
+async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
+    """Have the node fenced, and wait until it has booted anew.
+
+    Raises `Refused` if nothing was sent; `WorkflowFailed` if the device does not do its work, or if
+    the node does not come back.
+    """
+    backend, report = run.backend, run.report
+    await run.require_permission(plan.commands)
+    examined = backend.cluster
+    await wait_until_dispensable(backend, node, report, plan.unchecked)
+    if failed := [e.resource for e in run.cluster.failures if not is_over(run.cluster, e)]:
+        await settled(backend, failed)  # Pacemaker may be about to recover them.
+    await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
+    if (reason := objection(await backend.wait_for_answer(), node)) is not None:
+        raise Refused(reason, where=node)
+    require_no_departure(examined, backend.cluster, node)
+    await require_empty(backend, node)
+    before = await boot_id(backend, node)
+    if before is None:
+        raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
+    cluster = backend.cluster
+    with run.begin(FenceTestIntent(node=node)) as part:
+        await _fence(part, node, plan.fence, before)
+        proof = Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node)
+        part.entry.write(proof)
+        await rejoin(part, node, plan.start)
+        if has_libvirt(require_node(cluster, node)):
+            await wait_for_libvirt(backend, node, report)
+        part.entry.close("proven")
+    report(
+        Progress(
+            "",
+            Stage.DONE,
+            f"the fence device has cut the power to {node}, and {node} has booted again. It is "
+            f"still in standby: `vmferry unstandby {node}`",
+        )
+    )
+
+
+async def _fence(run: Run, node: str, command: Command, before: str) -> None:
+    backend, entry, report = run.backend, run.entry, run.report
+    earlier, status, reason = backend.cluster.fencing, "success", "the fencer reports a failure"
+    try:
+        await run.on_node(command, Stage.MOVING)
+    except TimedOut:
+        status = await _follow_fencing(backend, node, earlier, report) or "unknown"
+    except CommandFailed as error:  # stonith_admin has a timeout of its own
+        status = await _follow_fencing(backend, node, earlier, report) or "failed"
+        reason = error.what
+    if status == "failed":
+        from backends.logs.failures import explain_fencing
+
+        reason = await explain_fencing(backend, node, backend.cluster.taken_at) or reason
+        what = with_reason("the fence device does not work", cite(reason))
+        raise _disproven(backend, entry, node, what)
+    try:
+        await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
+    except WorkflowFailed as error:
+        if await boot_id(backend, node) != before:
+            raise
+        if status != "success":
+            entry.close("no result")
+            history = in_shell(f"stonith_admin --history {node}", backend.cluster.shell)
+            raise WorkflowFailed(
+                "the fencer gave no result: nothing is proven, and it may still cut the power",
+                where=node,
+                fix=f"keep it in standby until `{history}` shows the end",
+            ) from error
+        what = with_reason(
+            "the fence device reports success, but does not cut the power", error.what
+        )
+        raise _disproven(backend, entry, node, what) from error
+
+
+async def _follow_fencing(
+    backend: Backend, node: str, earlier: Collection[Fencing], report: ProgressCallback
+) -> str | None:
+    """The fencer goes on without its client. Returns the last status in its history; `None` if this
+    fencing is not in it."""
+    report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
+    end = backend.cluster.taken_at + stretch(FENCED_WITHIN_S)
+    while backend.cluster.taken_at < end:
+        with suppress(VmferryError):
+            await backend.refresh()
+        cluster = backend.cluster
+        new = list_new_fencings(earlier, cluster.fencing)
+        statuses = {each.status for each in new if each.node == node}
+        if "pending" not in statuses and cluster.stale_pacemaker() is None:
+            return "success" if "success" in statuses else next(iter(statuses), None)
+        await let_pass(backend, _ASK_EVERY_S)
+    return "pending"
+
+
+def _disproven(backend: Backend, entry: JournalEntry, node: str, what: str) -> WorkflowFailed:
+    entry.write(Note(backend.cluster.taken_at, DISPROVEN, what, node=node))
+    entry.close("disproven")
+    return WorkflowFailed(
+        what,
+        where=node,
+        fix=(
+            f"if {node} fails, its VMs are not started elsewhere, or run twice: repair the device. "
+            f"Pacemaker may have stopped on {node}, so start it there"
+        ),
+    )
+
+
+async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:
+    """An interrupted test proves nothing, and leaves nothing to do."""
+    run.entry.close("interrupted")
+    run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted: repeat it")
+
+
+async def last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
+    """By node, when its power was last cut by a fence device, in epoch seconds; `None` if that is
+    not known. What a device said before a test disproved it does not count."""
+    cluster = backend.cluster
+    notes = journal.notes(cluster)
+    false = _newest((note.node, note.at) for note in notes if note.stage == DISPROVEN)
+    found = [(note.node, note.at) for note in notes if note.stage == PROVEN]
+    if isinstance(backend, HasHistory):
+        try:
+            await backend.record.ready()
+            events = await backend.record.fencings()
+        except VmferryError:
+            events = ()
+        found += [(each.node, each.at) for each in events if each.kind == "node-fenced"]
+    proven = _newest((node, at) for node, at in found if at > false.get(node or "", 0.0))
+    return {node.name: proven.get(node.name) for node in cluster.nodes}
+
+
+def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
+    newest: dict[str, float] = {}
+    for node, at in found:
+        newest[node or ""] = max(at, newest.get(node or "", 0.0))
+    return newest
+
+
+FENCE_TEST = OperationSpec(
+    FenceTestIntent,
+    lambda intent: f"testing the fence device of {intent.node}",
+    finish_fence_test,
+    Order.NODES,
+)

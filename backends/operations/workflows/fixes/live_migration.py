@@ -1,0 +1,321 @@
+"""Makes one VM fit to migrate in a single write, or takes that back. Neither stops a guest.
+
+After the write, it brings the VM's config file up to date with the running guest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.health.leftovers import require_readable
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.op_history import calls
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.format import End
+from backends.journal.intents import FitIntent
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.findings import Code, Report
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.series import Series, draft_series
+from backends.operations.planning.spec import OperationSpec, PastAction
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.workflows.fixes.definition import DefinitionUpdate, plan_update
+from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.cib.reversal import (
+    are_same,
+    differ_in_parameters,
+    list_reversals,
+    list_settings,
+)
+
+_MOST_TARGETS = 3
+NEEDS_NO_FIX = "lacks no setting"
+"""How the reason begins for which a plan for several VMs skips one that is set up already."""
+
+
+class Fit(Struct, frozen=True):
+    intent: FitIntent
+    obstacle: str | None = None
+    """Why the VM cannot migrate live even afterwards."""
+    remaining: tuple[Remark, ...] = ()
+    update: DefinitionUpdate = DefinitionUpdate()
+
+    @property
+    def has_obstacle(self) -> bool:
+        return bool(self.obstacle or self.update.obstacle)
+
+    @property
+    def is_needless(self) -> bool:
+        return not (self.intent.edits or self.update.commands or self.has_obstacle)
+
+
+async def propose_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
+    """Propose the settings that let a VM migrate live. The proposal is refused if nothing is
+    missing. Raises `Unknown` and `Refused`."""
+    return await complete(await _draft_fit(context, name, as_running=as_running))
+
+
+async def propose_fits(context: Context, vms: Sequence[str], *, as_running: bool = False) -> Series:
+    """Propose the same for several VMs."""
+    draft_one = partial(_draft_part, as_running=as_running)
+    return await complete(await draft_series(context, vms, draft_one, "Fix {0}", "fixing {0}"))
+
+
+async def _draft_part(context: Context, name: str, *, as_running: bool) -> Proposal[Fit]:
+    """Draft one fix of several. Of a skipped VM, the plan shows nothing but the refusal."""
+    draft = await _draft_fit(context, name, as_running=as_running)
+    plan = draft.plan
+    if plan.is_needless:
+        rest = f"; `vmferry fix {name}` names what else to do" if plan.remaining else ""
+        return replace(draft, refusal=f"{name} {NEEDS_NO_FIX}{rest}")
+    if draft.refusal and plan.obstacle:
+        return replace(draft, refusal=f"{draft.refusal}; {plan.obstacle}")
+    return draft
+
+
+async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.operations.workflows.fixes.shortcomings import plan_fitting
+
+    backend = context.backend
+    vm, cib = _require_at_rest(backend.cluster, name), await backend.configuration()
+    fitting = await plan_fitting(backend, cib, vm)
+    edits = commands.together("fit", (*fitting.settings, *fitting.constraints))
+    targets = fitting.context.targets(name)
+    obstacle = fitting.obstacle or await _ask_scheduler(backend, vm, edits, targets)
+    path = fitting.context.configuration.resources[name].config or ""
+    update = await _plan_update(backend, vm, path, fitting.report, as_running=as_running)
+    remaining = (*map(Remark, update.kept), *fitting.remaining)
+    intent = await run_in_thread(_make_intent, cib, vm, edits)
+    intent = replace(intent, definition=path if update.commands else None)
+    title = f"Make {name} fit to migrate"
+    if update.commands and not edits:
+        title = f"Update the definition of {name}"
+    draft = await _draft(context, Fit(intent, obstacle, remaining, update), title, "Apply")
+    unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
+    return replace(
+        draft,
+        warnings=(*fitting.warnings, *update.warnings),
+        not_checked=(*fitting.not_checked, *unseen),
+    )
+
+
+async def _plan_update(
+    backend: Backend, vm: VM, path: str, report: Report, *, as_running: bool
+) -> DefinitionUpdate:
+    """Plan an update if the doctor has found drift. An obstacle does not prevent the write."""
+    drift = [each.seen for each in report.affecting(vm.id) if each.code is Code.DRIFT]
+    if not drift and not as_running:
+        return DefinitionUpdate()
+
+    def give_up(why: str) -> DefinitionUpdate:
+        seen = drift[0] if drift else f"{path} may be outdated"
+        return DefinitionUpdate(obstacle=f"{seen}; vmferry cannot update it: {why}")
+
+    try:
+        update = await plan_update(backend, vm, path, as_running=as_running)
+    except Refused as error:
+        return give_up(error.what)
+    if any(each.node in report.restricted_nodes for each in update.commands):
+        return give_up("that needs root or sudo on the nodes")
+    if drift and not (update.commands or update.kept or update.obstacle):
+        return give_up("that has to be done with `virsh edit`")
+    return update
+
+
+def _require_at_rest(cluster: Cluster, name: str) -> VM:
+    """Raise `Refused` unless the VM is idle: another operation's temporary settings would be
+    mistaken for the VM's own."""
+    vm = require_vm(cluster, name)
+    if vm.orphan:
+        raise Refused(f"{name} is no longer in the configuration")
+    require_readable(cluster, name)
+    if cluster.migration(name) or any(each.resource == name for each in cluster.records):
+        fix = "wait for its end; `vmferry status` says whether it was abandoned"
+        raise Refused(f"another operation on {name} has not ended", fix=fix)
+    return vm
+
+
+def _require_no_restart(vm: VM, intent: FitIntent) -> None:
+    """Refuse to change the parameters of an active VM. A simulation would miss the restart of a VM
+    in maintenance mode, which only comes when that ends."""
+    if vm.state is not VMState.STOPPED and differ_in_parameters(intent.before, intent.after):
+        what = f"Pacemaker would stop the guest of {vm.id}, because its parameters would change"
+        raise Refused(what, fix=f"try again while {vm.id} is stopped")
+
+
+def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
+    changed = edited(cib, edits)
+    return FitIntent(
+        vm=vm.id,
+        calls=calls(vm),
+        edits=edits,
+        before=list_settings(cib, vm.id),
+        after=list_settings(changed, vm.id),
+        undo=commands.together("fit", list_reversals(cib, changed, vm.id)),
+    )
+
+
+async def _ask_scheduler(
+    backend: Backend, vm: VM, edits: Sequence[Command], targets: Sequence[str]
+) -> str | None:
+    """Return why a move would still restart the guest, if it would."""
+    able = [node.name for node in backend.cluster.nodes if node.can_host and node.name in targets]
+    obstacle = None
+    for node in able[:_MOST_TARGETS]:
+        for action in await backend.simulate([*edits, commands.move(vm.id, node)]):
+            if (action.resource, action.kind) == (vm.id, ActionKind.MIGRATE):
+                return None
+            if (action.resource, action.kind) == (vm.id, ActionKind.MOVE):
+                obstacle = action.reason or "it depends on a resource that cannot migrate"
+    return obstacle
+
+
+async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposal[Fit]:
+    cluster, intent = context.backend.cluster, plan.intent
+    _require_no_restart(require_vm(cluster, intent.vm), intent)
+    actions = await predict_side_effects(context.backend, intent.edits)
+    refusal = why_harmful(cluster, actions)
+    if not (intent.edits or plan.update.commands):
+        refusal = plan.update.obstacle or f"there is no automatic fix for {intent.vm}"
+    return Proposal(
+        context=context,
+        plan=plan,
+        run=_run,
+        name=intent.vm,
+        title=title,
+        label=label,
+        doing=_describe(intent),
+        commands=(*with_history_cleared(intent.edits, cluster, actions), *plan.update.commands),
+        main_commands=intent.edits,
+        actions=actions,
+        version=cluster.version,
+        effects=(*describe_actions(cluster, actions), *_describe_plan(plan)),
+        refusal=refusal,
+    )
+
+
+def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
+    """Return a reason to refuse an operation that must never stop a guest, if there is one."""
+    stopped = stopped_guests(cluster, actions)
+    return f"Pacemaker would stop the guest of {all_of(stopped)}" if stopped else None
+
+
+def _describe_plan(plan: Fit) -> Iterator[Remark]:
+    yield from (Remark(each.purpose) for each in (*plan.intent.edits, *plan.update.commands))
+    yield from map(Remark, plan.update.diff)
+    if plan.update.obstacle and (plan.intent.edits or plan.update.commands):
+        yield Remark(plan.update.obstacle, Level.CAUTION)
+    if plan.obstacle:
+        yield Remark(f"{plan.intent.vm} still cannot migrate live: {plan.obstacle}", Level.CAUTION)
+    yield from plan.remaining
+
+
+async def _run(proposal: Proposal[Fit], run: Run) -> None:
+    intent, obstacle, update = proposal.plan.intent, proposal.plan.obstacle, proposal.plan.update
+
+    async def require_unchanged() -> None:
+        _require_no_restart(_require_at_rest(run.cluster, intent.vm), intent)
+        if not await _has_settings(run.backend, intent.vm, intent.before, intent.after):
+            what = f"the settings of {intent.vm} have changed since the plan"
+            raise Refused(what, fix="review the new plan")
+
+    await run.require_permission(intent.edits)
+    with run.begin(intent) as part:
+        try:
+            if intent.edits:
+                await part.change(lambda _: intent.edits, Stage.FIXING, check=require_unchanged)
+        except (Refused, CommandFailed, NotPermitted):
+            part.entry.close("not written", End.REJECTED)
+            raise
+        if update.commands:
+            await _update_definitions(part, intent, update)
+        part.entry.close("written")
+        text = "has its earlier settings" if intent.undoes else "is set up for live migration"
+        if update.commands:
+            updated = "has a definition that is up to date"
+            if update.kept or update.obstacle:
+                updated += ", except for what may be an edit"
+            text = f"{text}, and {updated}" if intent.edits else updated
+        text = f"is changed, but cannot migrate live yet: {obstacle}" if obstacle else text
+        part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
+
+
+async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpdate) -> None:
+    """Send the confirmed commands, unless the guest or a file has changed since the plan."""
+    try:
+        vm = require_vm(run.cluster, intent.vm)
+        now = await plan_update(run.backend, vm, update.path, as_running=update.as_running)
+        if not {*now.commands} <= {*update.commands}:
+            raise Refused("its guest or its file has changed since the plan")
+        for command in now.commands:
+            await run.on_node(command, Stage.FIXING)
+    except VmferryError as error:
+        run.entry.close("definition not updated")
+        what = f"the definition of {intent.vm} may still be outdated: {error.text}"
+        raise WorkflowFailed(what, fix=f"run `vmferry fix {intent.vm}` again") from error
+
+
+async def _has_settings(backend: Backend, vm: str, *any_of: tuple[str, ...]) -> bool:
+    settings = await run_in_thread(list_settings, await backend.configuration(), vm)
+    return any(are_same(settings, each) for each in any_of)
+
+
+async def _finish(run: Run, intent: FitIntent) -> None:
+    """Close the entry without sending anything: what the doctor saw may be long ago."""
+    is_unchanged = await _has_settings(run.backend, intent.vm, intent.before)
+    if intent.definition is not None and not (intent.edits and is_unchanged):
+        run.entry.close("interrupted")
+        text = f"the update of the definition of {intent.vm} was interrupted"
+        run.say(Stage.DONE, f"{text}: `vmferry fix {intent.vm}` does what is left", partial=True)
+    elif is_unchanged:
+        run.entry.close("not written", End.REJECTED)
+        run.say(Stage.DONE, f"{intent.vm} had not been changed yet, and stays as it is")
+    else:
+        run.entry.close("written")
+        run.say(Stage.DONE, f"the settings of {intent.vm} have changed: nothing is left to do")
+
+
+def _undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
+    if not intent.edits:
+        return replace(past, why_not="the earlier definition lacks a part of the running guest")
+    return replace(past, propose=partial(_propose_undo, intent), edits=intent.undo)
+
+
+async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
+    cluster = context.backend.cluster
+    if not await _has_settings(context.backend, done.vm, done.after):
+        raise Refused(
+            f"the settings or constraints of {done.vm} have changed since its fix",
+            fix="`vmferry undo --list` has the commands, which would overwrite that",
+        )
+    intent = FitIntent(
+        vm=done.vm,
+        calls=calls(_require_at_rest(cluster, done.vm)),
+        edits=done.undo,
+        before=done.after,
+        after=done.before,
+        undoes=done.at,
+    )
+    return await complete(await _draft(context, Fit(intent), f"Undo the fix of {done.vm}", "Undo"))
+
+
+def _describe(intent: FitIntent) -> str:
+    return f"undoing the fix of {intent.vm}" if intent.undoes else f"fixing {intent.vm}"
+
+
+FIT = OperationSpec(FitIntent, _describe, _finish, undo=_undo)

@@ -1,0 +1,88 @@
+"""Find the VMs that had to leave a node, whoever or whatever has made them leave."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from backends.history.protocol import HasHistory
+from backends.model.cluster import VMState
+from backends.model.errors import Refused, VmferryError
+from backends.model.failures import cite
+from backends.model.text import some_of
+from backends.operations.planning.proposal import Context
+from backends.operations.states import settled
+from backends.operations.workflows.evacuation.run import last_evacuees
+
+
+class FormerVMs(Struct, frozen=True):
+    """The VMs that have not been back on a node since they had to leave it."""
+
+    node: str
+    away: tuple[str, ...]
+    """Those that run on another node."""
+    down: tuple[str, ...] = ()
+    """Those that run nowhere."""
+    doubt: str | None = None
+    """Why there may be others."""
+
+    def describe_doubt(self) -> str:
+        which = "whether other VMs" if self.away or self.down else "which VMs"
+        return f"it is not known {which} ran on {self.node}, because {self.doubt}"
+
+    def describe_none_away(self) -> str:
+        down = f" (not running: {some_of(self.down)})" if self.down else ""
+        return f"no VM that belongs on {self.node} runs on another node{down}"
+
+    def require_complete(self) -> None:
+        """Raise `Refused` if there may be others."""
+        if self.doubt:
+            fix = "move them by name with `vmferry move`, or use `vmferry balance`"
+            raise Refused(self.describe_doubt(), fix=fix)
+
+
+async def find_former_vms(
+    context: Context, node: str, seen: Iterable[str] = (), *, only_recent: bool = False
+) -> FormerVMs:
+    """Ask Pacemaker's records, which all operators share. The journal fills their gaps, as do the
+    VMs that the caller has `seen` there. `only_recent`: read just the last few records."""
+    # Imported here, so that the board appears before the history is loaded.
+    from backends.history.displaced import read_displaced
+
+    backend = context.backend
+    names = {*seen, *(each.vm for each in last_evacuees(context.journal, backend.cluster, node))}
+    doubt: str | None = "Pacemaker's records are out of reach"
+    if isinstance(backend, HasHistory):
+        try:
+            trace, doubt = await read_displaced(backend.record, node, only_recent=only_recent)
+        except VmferryError as error:
+            doubt = f"Pacemaker's records cannot be read ({cite(error.what)})"
+        else:
+            if doubt is None:
+                names -= trace.returned
+            names.update(trace.displaced)
+    return _locate(context, node, names, doubt)
+
+
+async def wait_for_failover(context: Context, former: FormerVMs) -> FormerVMs:
+    """Wait for the VMs that Pacemaker is still starting, since a node can be back before
+    its VMs have arrived elsewhere. Raises what `settled` raises."""
+    names = (*former.away, *former.down)
+    if pending := list_pending(context, former):
+        await settled(context.backend, pending)
+    return _locate(context, former.node, names, former.doubt)
+
+
+def list_pending(context: Context, former: FormerVMs) -> list[str]:
+    """Return the former VMs that are starting, or may be about to."""
+    vms = filter(None, map(context.backend.cluster.vm, (*former.away, *former.down)))
+    enabled = (vm for vm in vms if not vm.is_disabled)
+    return [vm.id for vm in enabled if vm.node is None or vm.state is VMState.STARTING]
+
+
+def _locate(context: Context, node: str, names: Iterable[str], doubt: str | None) -> FormerVMs:
+    vms = [*filter(None, map(context.backend.cluster.vm, sorted(names)))]
+    away = tuple(vm.id for vm in vms if vm.node not in (None, node))
+    down = tuple(vm.id for vm in vms if vm.node is None)
+    return FormerVMs(node, away, down, doubt)

@@ -1,0 +1,329 @@
+"""Removes the constraints that moves have left on a VM, and what abandoned operations have left."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec import Struct
+
+from backends.analysis.constraints import clearing_all, clearing_only, clearing_own, why_on_purpose
+from backends.analysis.health.assessment import confined_by_bans
+from backends.analysis.health.leftovers import describe_record, require_readable
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.op_history import calls
+from backends.backend import Backend
+from backends.doctor.advice import why_bans_protect
+from backends.journal.intents import ClearIntent
+from backends.journal.store import constraint_times
+from backends.model import commands
+from backends.model.audit import PlannedMoves
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.model.record import ABANDONED_AFTER_S, Life, Record
+from backends.model.text import all_of, moment_text, span_text
+from backends.operations.checks.safeguards import list_releases
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete, with_report
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    describe_actions,
+)
+from backends.operations.planning.series import Series, draft_series
+from backends.operations.planning.spec import OperationSpec
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import why_unpredictable
+from backends.operations.states import list_stuck_migrations, require_vm
+from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.recovery import blocking_migration
+from backends.operations.supervising.rescue.run import is_left_in_maintenance
+from backends.operations.workflows.rescue import propose_rescue
+
+
+class Leftovers(Struct, frozen=True):
+    constraints: tuple[Constraint, ...]
+    edits: tuple[Command, ...]
+    of_others: tuple[Constraint, ...]
+    """All constraints of the other VMs that the abandoned operations were moving."""
+
+
+def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
+    """Return all records of the abandoned operations that concern this resource."""
+    runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
+    return tuple(record for record in cluster.records if record.run in runs and record.is_abandoned)
+
+
+def require_no_record(cluster: Cluster, name: str) -> None:
+    """Raise `Refused` if this resource has a record. One that is not abandoned yet may still be
+    that of a vmferry that has just been killed."""
+    require_readable(cluster, name)
+    if record := next((r for r in cluster.records if name in (r.resource, r.cause)), None):
+        silence = span_text(ABANDONED_AFTER_S)
+        raise Refused(
+            describe_record(record),
+            fix=f"if that vmferry was killed, repeat this after {silence}; nothing was changed",
+        )
+
+
+async def propose_clear(context: Context, name: str) -> AnyProposal:
+    """Propose to remove a VM's leftovers, or to recover the VM if an abandoned operation left it
+    blocked or in maintenance mode. Raises `Unknown`, and `Refused` while a move needs the
+    constraints or a record is unreadable."""
+    cluster = context.backend.cluster
+    require_readable(cluster, name)
+    abandoned = find_abandoned(cluster, name)
+    vm = cluster.vm(name) if abandoned else require_vm(cluster, name)
+    _require_at_rest(context, name)
+    causes = (cluster.vm(each.cause) for each in abandoned if name in (each.resource, each.cause))
+    for cause in filter(None, causes):
+        if blocking_migration(cause) or (_is_guard(cluster, cause)):
+            return await propose_rescue(context, cause.id, RescueMode.RECOVER)
+    return await complete(await _draft(context, name, vm, abandoned))
+
+
+async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
+    """Propose to remove the leftovers of several VMs."""
+    texts = "Remove the constraints of {0}", "removing the constraints of {0}"
+    return await complete(await draft_series(context, vms, _draft_without_recovery, *texts))
+
+
+async def _draft_without_recovery(context: Context, name: str) -> Proposal[Leftovers]:
+    cluster = context.backend.cluster
+    require_readable(cluster, name)
+    _require_at_rest(context, name)
+    vm, abandoned = require_vm(cluster, name), find_abandoned(cluster, name)
+    own = (each for each in abandoned if name in (each.resource, each.cause))
+    if any(needs_recovery(cluster, each) for each in own):
+        raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
+    if not (vm.constraints or abandoned):
+        raise Refused(f"{name} has no leftover constraints")
+    return await _draft(context, name, vm, abandoned)
+
+
+async def _draft(
+    context: Context, name: str, vm: VM | None, abandoned: tuple[Record, ...]
+) -> Proposal[Leftovers]:
+    backend, cluster = context.backend, context.backend.cluster
+    constraints = vm.constraints if vm else ()
+    if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
+        context = await with_report(context)
+    abandoned = tuple(each for each in abandoned if not needs_recovery(cluster, each))
+    edits, actions = await _choose_edits(backend, vm, abandoned)
+    findings = context.report.findings if context.report else ()
+    protective = tuple(why_bans_protect(vm, findings)) if vm else ()
+    what = "leftover constraints" if not abandoned else "leftovers"
+    others = (cluster.vm(r.resource) for r in abandoned if r.prefers and r.resource != name)
+    of_others = tuple(each for other in others if other for each in other.constraints)
+    return Proposal(
+        context=context,
+        plan=Leftovers(constraints, edits, of_others),
+        run=_run,
+        goal=partial(_list_remaining, name),
+        name=name,
+        title=f"Remove the {what} of {name}",
+        label="Remove anyway" if protective else "Remove",
+        doing=f"removing the constraints of {name}",
+        commands=with_history_cleared(edits, cluster, actions),
+        actions=actions,
+        adopted=abandoned,
+        audited=PlannedMoves({}, edits),
+        version=cluster.version,
+        effects=(
+            *describe_actions(cluster, actions),
+            *(_describe_constraints(context, vm) if vm else ()),
+            *(Remark(e.text, Level.CAUTION) for e in confined_by_bans(cluster, [vm] if vm else [])),
+        ),
+        warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
+        refusal=why_unpredictable(cluster, actions),
+    )
+
+
+def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
+    """Describe the constraints that a colleague has set since the removal."""
+    if (vm := cluster.vm(name)) is not None and vm.constraints:
+        yield f"{name} has got a new constraint ({all_of(each.id for each in vm.constraints)})"
+
+
+def _is_guard(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM was left in maintenance mode by its own guard, not as a bystander."""
+    own = (each for each in cluster.records if each.resource == each.cause == vm.id)
+    return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
+
+
+def needs_recovery(cluster: Cluster, record: Record) -> bool:
+    vm = cluster.vm(record.cause)
+    return vm is not None and (blocking_migration(vm) is not None or _is_guard(cluster, vm))
+
+
+async def _choose_edits(
+    backend: Backend, vm: VM | None, abandoned: Sequence[Record]
+) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
+    """Return the edits and their predicted actions. The edits include constraints that the same
+    operations left on other VMs, if removing those causes no further action."""
+    restores = (
+        commands.permanent(commands.restore_meta(record.resource, each.name, each.before))
+        for record in abandoned
+        for each in record.settings
+        if each.cause == record.resource
+    )
+    edits = (*(clearing_all(vm) if vm and vm.constraints else ()), *restores)
+    releases = list_releases(abandoned)
+    actions = await predict_side_effects(backend, (*releases, *edits), at_once=True)
+    others = (
+        edit
+        for record in abandoned
+        if record.prefers and (other := backend.cluster.vm(record.resource)) and other != vm
+        for edit in clearing_own(other, record.prefers, ())
+    )
+    if (more := (*edits, *others)) != edits:
+        same = await predict_side_effects(backend, (*releases, *more), at_once=True) == actions
+        edits = more if same else edits
+    return edits, actions
+
+
+def _require_at_rest(context: Context, name: str) -> None:
+    cluster = context.backend.cluster
+    running = (r.by for r in cluster.records if r.resource == name and r.life is Life.RUNNING)
+    other = context.journal.running_elsewhere(cluster, name)
+    if (whose := other.kind if other else next(running, None)) is not None:
+        raise Refused(
+            f"a running vmferry is still working on it ({whose})",
+            where=name,
+            fix="it removes the constraint itself; nothing was changed",
+        )
+    if cluster.migration(name) is not None and name not in list_stuck_migrations(cluster):
+        raise Refused(
+            "it is being migrated: removing the constraint now could restart its guest",
+            where=name,
+            fix="wait until it has arrived; nothing was changed",
+        )
+
+
+def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
+    cluster = context.backend.cluster
+    times = constraint_times(context.journal, cluster)
+    for each in vm.constraints:
+        where = f" {each.node}" if each.node else ""
+        until = f", until {each.expires}" if each.expires else ""
+        at = f", set at {moment_text(times[each.id], cluster.taken_at)}" if each.id in times else ""
+        yield Remark(f"{each.id}: {each.kind.value}{where}{until}{at}")
+
+
+def _warn_of_deliberate(vm: VM) -> Iterator[str]:
+    by_reason: dict[str, list[str]] = {}
+    for constraint in vm.constraints:
+        if (why := why_on_purpose(vm, constraint)) is not None:
+            by_reason.setdefault(why, []).append(constraint.id)
+    for why, ids in by_reason.items():
+        yield f"{all_of(ids)} may have been set on purpose: {why}"
+
+
+async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
+    """Remove the leftovers. Raises `Refused` if the VM is migrating or about to, or if
+    more would happen than the plan showed."""
+    name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
+    if not (run.records or (vm and vm.constraints)):
+        if proposal.adopted and all(each.resource != name for each in run.cluster.records):
+            # They went with those of another VM of the same operation.
+            run.say(Stage.DONE, f"{name} has no leftover constraints")
+            return
+        raise Refused(f"{name} has no leftover constraints")
+
+    async def require_as_shown() -> None:
+        now = run.cluster.vm(name)
+        if now is not None and (move := await _find_pending_move(run.backend, now)):
+            raise Refused(
+                f"somebody has just moved {name}: Pacemaker is about to {move}",
+                fix="wait until it has arrived; whoever moved it then removes the constraint",
+            )
+        edits = (*list_releases(run.records), *plan.edits)
+        predicted = await predict_side_effects(run.backend, edits, at_once=True)
+        known = {action.what for action in proposal.actions}
+        news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
+        names = {name, *(each.vm for each in plan.of_others)}
+        present = (c for each in run.cluster.vms if each.id in names for c in each.constraints)
+        news += (f"{c.id} is new" for c in present if c not in (*plan.constraints, *plan.of_others))
+        if news:
+            what = f"the cluster has changed since: {' and '.join(news)}"
+            raise Refused(what, fix="review the new plan")
+
+    if run.cluster.migration(name) is not None:
+        what = f"{name} is migrating, and the removal of its constraints could restart its guest"
+        raise Refused(what, fix="wait until it has arrived")
+    intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
+    with run.begin(intent) as part:
+        try:
+            await part.allowing(proposal.stopped).change(
+                lambda _: plan.edits,
+                Stage.CLEARING,
+                check=require_as_shown,
+                taken_back=lambda _: run.records,
+            )
+        except Refused:
+            part.entry.close("not cleared")
+            raise
+        _close(part, intent)
+
+
+async def _find_pending_move(backend: Backend, vm: VM) -> Action | None:
+    """Return the move that a constraint of this VM is about to cause. Such a constraint is no
+    leftover."""
+    planned = [a for a in await backend.simulate(()) if a.resource == vm.id and not a.is_blocked]
+    elsewhere = (a for a in planned if a.target not in (None, vm.node))
+    return next((a for a in elsewhere if is_preferred_on(vm, a.target or "")), None)
+
+
+async def _finish(run: Run, intent: ClearIntent) -> None:
+    """Finish an interrupted clear, unless that would stop a guest: the operator who confirmed the
+    stop may be gone."""
+
+    def list_edits(cluster: Cluster) -> Sequence[Command]:
+        vm = cluster.vm(intent.vm)
+        return clearing_only(vm, _list_confirmed(intent, vm)) if vm else ()
+
+    try:
+        await run.change(list_edits, Stage.CLEARING)
+    except Refused as error:
+        run.entry.close("not cleared")
+        raise WorkflowFailed(
+            f"the constraints of {intent.vm} remain: {error.what}",
+            fix=f"vmferry clear {intent.vm} shows what would happen without them",
+        ) from error
+    _close(run, intent)
+
+
+def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
+    """Return the constraints whose removal the operator has confirmed.
+
+    An old journal does not list them. If the VM has not moved since, a preference for its own node
+    is older than the journal, because `crm_resource --move` refuses that node.
+    """
+    if intent.shown is not None:
+        return intent.shown
+    pins = [c for c in vm.constraints if (c.kind, c.node) == (ConstraintKind.PREFER, vm.node)]
+    return pins if calls(vm) == intent.calls else ()
+
+
+def _close(run: Run, intent: ClearIntent) -> None:
+    run.entry.close("cleared")
+    name, vm = intent.vm, run.cluster.vm(intent.vm)
+    text = f"{name} has no leftover constraints"
+    if vm and (kept := [c.id for c in vm.constraints if c not in _list_confirmed(intent, vm)]):
+        text = f"{name} keeps {all_of(kept)}, which may be newer than the plan that you confirmed"
+    run.say(Stage.DONE, text)
+
+
+CLEAR = OperationSpec(
+    ClearIntent,
+    lambda intent: f"removing the constraints of {intent.vm}",
+    _finish,
+    resumes_unsent=False,
+    undo="vmferry does not restore constraints that it has cleared",
+)

@@ -1,0 +1,268 @@
+"""Follow the moves of one write to their end, and clear them in one write."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Protocol
+
+from backends.aio.race import cancel
+from backends.journal.format import End
+from backends.journal.intents import MoveIntent
+from backends.model.cluster import Cluster, VMState
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.replace import replace
+from backends.model.text import some_of, with_reason
+from backends.operations.progress import note
+from backends.operations.sending.run import Run
+from backends.operations.states import is_busy
+from backends.operations.supervising.hazards import read_transition_inputs
+from backends.operations.workflows.move import recall
+from backends.operations.workflows.move.run import (
+    EndedMove,
+    announce_arrival,
+    clear_moves,
+    finish_move,
+    follow_move,
+)
+
+RECALLED_WITHIN_S = 30.0
+"""How long an operation that is cancelled tries to recall its waiting moves."""
+_STALLED_AFTER_S = 15.0
+"""An idle cluster that has not begun a waiting migration by then will not."""
+_RECALLED = "called off before it began"
+
+
+class Queue(Protocol):
+    """What the moves of a write ask of their queue, and tell it."""
+
+    changed: asyncio.Event
+
+    def still_wants(self, waiting: Sequence[str]) -> bool:
+        """Return whether these VMs are still to begin next, as they were sent."""
+
+    def on_begin(self, vm: str) -> None: ...
+
+    def on_arrival(self, vm: str) -> None: ...
+
+    def on_recall(self, vm: str) -> None: ...
+
+    async def on_failure(self, vm: str, error: VmferryError) -> None: ...
+
+
+class SentMoves:
+    """The moves of one write. `parts`: each with the run that has its journal entry. `waiting`: the
+    VMs that Pacemaker migrates only when a slot is free.
+
+    Those are recalled as soon as anything goes wrong, or the operator changes the queue.
+    """
+
+    def __init__(
+        self, queue: Queue, parts: Sequence[tuple[Run, MoveIntent]], waiting: Iterable[str]
+    ) -> None:
+        self._queue = queue
+        self._runs = {move.vm: run.allowing(move.confirmed) for run, move in parts}
+        self._moves = {move.vm: move for _, move in parts}
+        self._run = parts[0][0]
+        self._waiting = [*waiting]
+        self._followers: dict[str, asyncio.Task[None]] = {}
+        self._arrived: list[EndedMove] = []
+        self._announced: set[str] = set()
+        self._recalled: list[str] = []
+        self._held: list[str] = []
+        self._recalling: asyncio.Task[None] | None = None
+
+    @asynccontextmanager
+    async def recalling_if_cancelled(self) -> AsyncIterator[None]:
+        """Send and follow within this context. After Ctrl-C no further copy begins, since nobody
+        would supervise it. Another Ctrl-C ends the wait for that."""
+        try:
+            yield
+        except asyncio.CancelledError:
+            if self._waiting:
+                await self._recall_before_leaving()
+            raise
+        finally:
+            await cancel(*filter(None, [self._recalling]), *self._followers.values())
+
+    async def follow(self) -> None:
+        """Return when each move has ended or was recalled. Raises what `Run.change` raises."""
+        self._start_following(self._moves)
+        if self._waiting:
+            await self._watch_waiting()
+        if self._waiting:
+            self._recalling = asyncio.create_task(self._recall())
+            await asyncio.shield(self._recalling)
+            # Following a VM that is still held finishes its guard.
+            self._start_following(sorted(self._moves.keys() - self._followers - {*self._recalled}))
+        await asyncio.gather(*self._followers.values())
+        await self._clear()
+
+    def _join_runs(self, vms: Iterable[str]) -> Run:
+        """Return a run that writes to the journal entries of all these moves."""
+        entries = tuple(self._runs[vm].entry for vm in vms)
+        confirmed = [name for entry in entries for name in entry.intent.confirmed]
+        return replace(self._run, entries=entries, stoppable=confirmed)
+
+    # Moves that run
+
+    def _start_following(self, vms: Iterable[str]) -> None:
+        for vm in vms:
+            self._followers[vm] = asyncio.create_task(self._follow_one(vm))
+            self._followers[vm].add_done_callback(lambda _: self._queue.changed.set())
+
+    async def _follow_one(self, vm: str) -> None:
+        move = self._moves[vm]
+
+        def is_waiting(cluster: Cluster) -> bool:
+            return vm in self._waiting and not recall.has_begun(cluster, move)
+
+        try:
+            ended = await follow_move(self._runs[vm], move, is_waiting)
+        except VmferryError as error:
+            if vm not in self._waiting:  # Otherwise it is recalled, and the queue finds the cause.
+                await self._queue.on_failure(vm, error)
+            return
+        self._note_begun(self._run.cluster)
+        if vm in self._held:
+            ended = ended.without_blame()
+        if not ended.is_as_planned:
+            await self._finish(ended)
+            return
+        self._arrived.append(ended)
+        # The last arrival is announced when its constraint is gone too.
+        if sum(not each.done() for each in self._followers.values()) > 1:
+            self._announce(ended)
+
+    def _announce(self, ended: EndedMove) -> None:
+        if ended.vm.id not in self._announced:
+            self._announced.add(ended.vm.id)
+            announce_arrival(ended)
+            self._queue.on_arrival(ended.vm.id)
+
+    async def _finish(self, ended: EndedMove) -> None:
+        try:
+            await finish_move(ended)
+        except VmferryError as error:
+            await self._queue.on_failure(ended.vm.id, error)
+        else:
+            self._announce(ended)
+
+    # Moves that wait
+
+    def _note_begun(self, cluster: Cluster) -> None:
+        for vm in [*self._waiting]:
+            if recall.has_begun(cluster, self._moves[vm]):
+                self._waiting.remove(vm)
+                self._queue.on_begin(vm)
+        self._queue.changed.set()
+
+    async def _watch_waiting(self) -> None:
+        """Return when all waiting moves have begun, or the rest has to be recalled."""
+        backend = self._run.backend
+        asked_about, busy_at = _read_inputs(backend.cluster), time.monotonic()
+        with self._run.supervisor.observing(self._note_begun):
+            while True:
+                cluster = backend.cluster
+                self._note_begun(cluster)
+                self._queue.changed.clear()
+                if not self._waiting or not self._may_go_on(cluster):
+                    return
+                if is_busy(cluster) or cluster.stale_pacemaker():
+                    busy_at = time.monotonic()
+                is_stalled = time.monotonic() > busy_at + backend.limit_s(_STALLED_AFTER_S)
+                if is_stalled:
+                    return
+                if (inputs := _read_inputs(cluster)) != asked_about:
+                    asked_about = inputs
+                    waiting = [self._moves[vm] for vm in self._waiting]
+                    if not await recall.are_still_live(backend, waiting):
+                        return
+                await self._queue.changed.wait()
+
+    def _may_go_on(self, cluster: Cluster) -> bool:
+        if not self._queue.still_wants(self._waiting):
+            return False
+        for name in self._waiting:
+            if self._followers[name].done():
+                return False
+            if not recall.is_still_possible(cluster, self._moves[name]):
+                return False
+        # What has gone wrong with one VM would probably meet the next one too.
+        begun = filter(None, map(cluster.vm, self._moves.keys() - self._waiting))
+        return not any(vm.maintenance or vm.failed or vm.state is VMState.BLOCKED for vm in begun)
+
+    async def _recall(self) -> None:
+        """Give the waiting moves back to the queue. Any that has begun meanwhile stays held."""
+        await self._run.backend.wait_for_answer()
+        await self._run.backend.catch_up()
+        self._note_begun(self._run.cluster)
+        names = [*self._waiting]
+        await cancel(*(self._followers.pop(vm) for vm in names if vm in self._followers))
+        self._held = [vm for vm in names if recall.needs_hold(self._run.cluster, self._moves[vm])]
+        if self._held:
+            await self._withdraw(self._held)
+        self._note_begun(self._run.cluster)
+        self._recalled, self._waiting = self._waiting, []
+        for vm in self._recalled:
+            self._queue.on_recall(vm)
+            if vm in self._held:
+                self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
+
+    async def _recall_before_leaving(self) -> None:
+        """Recall without a guard, whose probe would wait for all other copies."""
+        tell, moves = self._run.report, [self._moves[vm] for vm in self._waiting]
+        self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
+        try:
+            with suppress(VmferryError, TimeoutError):
+                async with asyncio.timeout(RECALLED_WITHIN_S):
+                    await (self._recalling or self._recall())
+                    begun = [vm for vm in self._held if vm not in self._recalled]
+                    run = self._join_runs(begun).allowing(())
+                    await recall.release_begun(run, [self._moves[vm] for vm in begun])
+        finally:
+            for vm, text in recall.describe_unrecalled(self._run.cluster, moves):
+                with suppress(OSError):
+                    tell(note(vm, text))
+
+    async def _withdraw(self, vms: Sequence[str]) -> None:
+        run, moves = self._join_runs(vms).allowing(()), [self._moves[vm] for vm in vms]
+        try:
+            await recall.hold_waiting(run, moves)
+            await recall.release_waiting(run, moves)
+        except VmferryError as error:
+            what = f"the moves of {some_of(vms)} are called off one by one"
+            run.report(note("", with_reason(what, error.text)))
+            for vm in filter(self._waiting.__contains__, vms):
+                self._waiting.remove(vm)
+                self._queue.on_begin(vm)
+
+    # The end
+
+    async def _clear(self) -> None:
+        """Remove what the moves have set, in one write. If that is refused, each is tried alone."""
+        recalled = [replace(self._moves[vm], keep=False, removed=()) for vm in self._recalled]
+        moves = [*(each.intent for each in self._arrived), *recalled]
+        open_entries = [each.vm for each in moves if each.vm not in self._held]
+        if recalled or len(moves) > 1:
+            with suppress(Refused):
+                await clear_moves(self._join_runs(open_entries), moves)
+        for ended in self._arrived:
+            await self._finish(ended)
+        for move in recalled:
+            try:
+                await clear_moves(self._join_runs({move.vm} - {*self._held}), [move])
+            except Refused as error:
+                what = with_reason(f"the constraint of {move.vm} remains", error.what)
+                fix = f"vmferry clear {move.vm} shows what would happen without it"
+                await self._queue.on_failure(move.vm, WorkflowFailed(what, fix=fix))
+        for vm in self._recalled:
+            if vm not in self._held:
+                self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
+
+
+def _read_inputs(cluster: Cluster) -> object:
+    """Return a value that changes whenever Pacemaker may plan anew."""
+    return read_transition_inputs(cluster) or cluster.version

@@ -1,0 +1,106 @@
+"""What a move still sets on a VM that is already on its target: a preference, or protection."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.checks.protection import protections
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context, Proposal, Remark, describe_actions
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+
+
+class InPlace(Struct, frozen=True):
+    """The VMs of a move that are already on `node`, and what they are to get."""
+
+    vms: tuple[str, ...] = ()
+    node: str = ""
+    keep: bool = False
+    protect: bool = False
+
+    def list_commands(self, cluster: Cluster) -> list[Command]:
+        """List the edits that are still missing. Raises `Refused` if one cannot be made."""
+        edits: list[Command] = []
+        for name in self.vms:
+            if self.keep:
+                edits += _prefer(cluster, require_vm(cluster, name), self.node)
+            if self.protect:
+                edits += _protect(require_vm(cluster, name))
+        return edits
+
+    def describe(self, cluster: Cluster) -> list[Remark]:
+        return [Remark(f"vmferry will {each.purpose}") for each in self.list_commands(cluster)]
+
+
+def rests_on(cluster: Cluster, name: str, node: str) -> bool:
+    """Return whether the VM is known to run on this node alone, and is not migrating."""
+    vm = cluster.vm(name)
+    if vm is None or cluster.stale_pacemaker() or vm.nodes != (node,) or vm.found_on:
+        return False
+    return vm.state in (VMState.RUNNING, VMState.PAUSED) and not cluster.migration(name)
+
+
+def _prefer(cluster: Cluster, vm: VM, node: str) -> list[Command]:
+    if not rests_on(cluster, vm.id, node):  # The preference would move it, and no plan says so.
+        raise Refused(f"{vm.id} no longer runs on {node}", fix="repeat the command")
+    if is_preferred_on(vm, node):
+        return []
+    for each in vm.constraints:
+        if each.kind is ConstraintKind.PREFER or each.node == node:
+            what = f"{each.id} contradicts a preference of {vm.id} for {node}"
+            raise Refused(what, fix=f"`vmferry clear {vm.id}` removes it")
+    preference = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
+    command = replace(commands.add_constraint(preference), purpose=f"keep {vm.id} on {node}")
+    return [commands.permanent(command)]
+
+
+def _protect(vm: VM) -> Sequence[Command]:
+    edits = protections([vm])
+    if not edits and not vm.blocks_on_failure:
+        raise Refused(f"on-fail=block cannot be set on the operations of {vm.id}")
+    return edits
+
+
+async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPlace]:
+    """Propose the edits alone, for a move in which no VM has to move."""
+    cluster, names = context.backend.cluster, some_of(in_place.vms)
+    edits = in_place.list_commands(cluster)
+    actions = await predict_side_effects(context.backend, edits)
+    draft = Proposal(
+        context=context,
+        plan=in_place,
+        run=_run,
+        name=in_place.vms[0] if len(in_place.vms) == 1 else "",
+        title=f"Change the settings of {names}",
+        label="Change",
+        doing=f"changing the settings of {names}",
+        commands=tuple(edits),
+        actions=actions,
+        version=cluster.version,
+        effects=(*in_place.describe(cluster), *describe_actions(cluster, actions)),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: Proposal[InPlace], run: Run) -> None:
+    await set_in_place(run.allowing(proposal.stopped), proposal.plan)
+    run.say(Stage.DONE, f"the settings of {some_of(proposal.plan.vms)} were changed")
+
+
+async def set_in_place(run: Run, in_place: InPlace) -> None:
+    """Make the missing edits. They are one write, so an interruption leaves nothing to finish."""
+    if edits := in_place.list_commands(run.cluster):
+        await run.require_permission(edits)
+        await run.change(in_place.list_commands, Stage.PREPARING)

@@ -1,0 +1,166 @@
+"""Plan several moves: place the VMs, ask the scheduler, and place again without what it rejects.
+
+Evacuation, failback, balance and the rolling reboot differ only in their `Goal`.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.moves.placement import sort_largest_first
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.plan import Action, ActionKind, Command, Verdict
+from backends.model.text import all_of
+from backends.operations.checks.side_effects import predict_side_effects
+
+_OPEN_ROUNDS = 8
+"""After this many placements, only moves that have passed before are considered."""
+_NOT_AS_PLANNED = "Pacemaker would not move it as planned"
+
+Targets = Mapping[str, str]
+"""Nodes by VM."""
+IsAllowed = Callable[[str, str], bool]
+"""Tells whether a VM may still be placed on a node."""
+
+
+class Goal(ABC):
+    """Where an operation wants VMs, and which moves it accepts."""
+
+    @abstractmethod
+    async def place(self, is_allowed: IsAllowed) -> Targets:
+        """Choose among the allowed targets. If two moves conflict, the earlier one wins."""
+
+    async def reject_each(self, targets: Targets) -> Mapping[str, str]:
+        """Return the VMs whose moves are unsuitable by themselves, and why."""
+        return {}
+
+    @abstractmethod
+    def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Say why the scheduler's response to these moves is not acceptable."""
+
+
+class FixedTargets(Goal):
+    """Makes as many of the given moves as possible. `objection` judges their actions."""
+
+    def __init__(
+        self, targets: Targets, objection: Callable[[Sequence[Action]], str | None]
+    ) -> None:
+        self._targets = targets
+        self._objection = objection
+
+    async def place(self, is_allowed: IsAllowed) -> Targets:
+        return {vm: node for vm, node in self._targets.items() if is_allowed(vm, node)}
+
+    def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        return self._objection(actions)
+
+
+class AcceptedMoves(Struct, frozen=True):
+    targets: Targets
+    """The largest VM comes first, so that the small ones migrate beside it."""
+    actions: tuple[Action, ...]
+    """What the scheduler does in response to all of them."""
+    rejected: Mapping[str, str]
+    """Why each VM stays that was placed at first."""
+
+
+class MovePlanner:
+    """Plans for one state of the cluster, and asks the scheduler nothing twice. `first`: commands
+    that precede the moves. The methods raise what `Backend.simulate` raises."""
+
+    def __init__(self, backend: Backend, first: Sequence[Command] = ()) -> None:
+        self.backend = backend
+        self._first = first
+        self._verdicts: dict[tuple[str, str], Verdict] = {}
+        self._actions: dict[frozenset[tuple[str, str]], tuple[Action, ...]] = {}
+
+    async def plan(self, goal: Goal, trusted: Targets | None = None) -> AcceptedMoves:
+        """Return moves that the goal and the scheduler accept together. `trusted`: moves that are
+        still considered when the search is cut short."""
+        rejected: dict[tuple[str, str], str] = {}
+        passed = set(trusted.items() if trusted else ())
+        rounds = 0
+
+        def is_allowed(vm: str, node: str) -> bool:
+            if (vm, node) in rejected:
+                return False
+            return rounds < _OPEN_ROUNDS or (vm, node) in passed
+
+        while True:  # It ends, because each round rejects a move.
+            targets = await goal.place(is_allowed)
+            reasons = await goal.reject_each(targets) or await self._reject_together(goal, targets)
+            if not reasons:
+                break
+            rejected |= {(vm, targets[vm]): why for vm, why in reasons.items()}
+            passed.update(targets.items())
+            rounds += 1
+        staying = {vm: why for (vm, _), why in rejected.items() if vm not in targets}
+        ordered = sort_largest_first(self.backend.cluster, targets)
+        return AcceptedMoves(ordered, await self.predict(targets), staying)
+
+    async def preview(self, targets: Targets) -> dict[str, Verdict]:
+        """Return the verdict on each move by itself. Moves to one node share a request."""
+        unknown: dict[str, list[str]] = {}
+        for vm, node in targets.items():
+            if (vm, node) not in self._verdicts:
+                unknown.setdefault(node, []).append(vm)
+        for node, vms in unknown.items():
+            found = await self.backend.preview_separately(vms, [node])
+            self._verdicts |= {(vm, node): found[vm][node] for vm in vms}
+        return {vm: self._verdicts[vm, node] for vm, node in targets.items()}
+
+    async def predict(self, targets: Targets) -> tuple[Action, ...]:
+        """Return what the scheduler does if all these moves are sent at once."""
+        if not targets:
+            return ()
+        key = frozenset(targets.items())
+        if key not in self._actions:
+            sent = (*self._first, commands.moves(targets))
+            self._actions[key] = await predict_side_effects(self.backend, sent)
+        return self._actions[key]
+
+    async def _reject_together(self, goal: Goal, targets: Targets) -> dict[str, str]:
+        """Return the VMs whose moves do not go with the others, and why."""
+        actions = await self.predict(targets)
+        if goal.why_not_together(targets, actions) is not None:
+            return await self._bisect(goal, targets)
+        return dict.fromkeys(_list_unmoved(targets, actions), _NOT_AS_PLANNED)
+
+    async def _bisect(self, goal: Goal, targets: Targets) -> dict[str, str]:
+        """Find the moves that cause an objection. The scheduler's actions do not name a cause."""
+        accepted: dict[str, str] = {}
+
+        async def judge(vms: Sequence[str]) -> dict[str, str]:
+            tried = accepted | {vm: targets[vm] for vm in vms}
+            actions = await self.predict(tried)
+            why = goal.why_not_together(tried, actions)
+            if why is None and not _list_unmoved(tried, actions):
+                accepted.update(tried)
+                return {}
+            if len(vms) <= 1:
+                return dict.fromkeys(vms, why or _NOT_AS_PLANNED)
+            half = len(vms) // 2
+            return await judge(vms[:half]) | await judge(vms[half:])
+
+        return await judge([*targets])
+
+
+def list_arrivals(actions: Sequence[Action]) -> dict[str, str]:
+    """Return the target of each live migration."""
+    return {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE and a.target}
+
+
+def _list_unmoved(targets: Targets, actions: Sequence[Action]) -> list[str]:
+    arrivals = list_arrivals(actions)
+    return [vm for vm, node in targets.items() if arrivals.get(vm) != node]
+
+
+def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
+    stopped = stopped_guests(cluster, actions)
+    return f"its move would stop {all_of(stopped)}" if stopped else None

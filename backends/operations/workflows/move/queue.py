@@ -1,0 +1,406 @@
+"""Carry out a queue of moves: a few run at once, and a failure stops it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
+from functools import partial
+from itertools import takewhile
+
+from backends.aio.race import cancel
+from backends.analysis.moves.memory import MEASURED_WITHIN_S
+from backends.analysis.moves.queue import ItemState, Move, QueueItem
+from backends.backend import Backend
+from backends.model.errors import (
+    GuestBusy,
+    MoveRefused,
+    Refused,
+    Unknown,
+    VmferryError,
+    WorkflowFailed,
+    join_errors,
+)
+from backends.model.replace import replace
+from backends.operations.progress import Progress, ProgressCallback, Stage, note
+from backends.operations.sending.run import Run
+from backends.operations.states import has_no_migration, require_vm
+from backends.operations.supervising.closing import ClosingCheck
+from backends.operations.supervising.rescue.recovery import blocking_migration
+from backends.operations.workflows.move.control import ABORTED, QueueControl
+from backends.operations.workflows.move.delays import (
+    ASK_EVERY_S,
+    Patience,
+    find_job,
+    is_still_busy,
+    why_obsolete,
+)
+from backends.operations.workflows.move.following import SentMoves
+from backends.operations.workflows.move.start import (
+    Entangled,
+    make_intent,
+    send_moves,
+)
+from backends.operations.workflows.move.waves import Advice, Wave, has_room, plan_wave
+
+QUIET = "waits until no other migration is running"
+
+SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
+"""What surrounds moves that were confirmed together."""
+
+
+def within(run: Run) -> SafePath:
+    """For moves that are part of an operation that has already begun."""
+    return lambda report: nullcontext(replace(run, report=report))
+
+
+class MoveQueue(QueueControl):
+    """Carries out moves, and plans each again right before it is sent.
+
+    Independent VMs are sent in one write, and Pacemaker begins the next whenever a slot is free.
+    Other VMs share a write only if they can all begin at once, and no failure would restart them.
+    The next write follows when all its moves have ended, because Pacemaker begins nothing new
+    before. It is planned while their guests are being checked, and sent only if those are well.
+
+    A failed move stops the queue. One that is refused does not: a busy guest is tried again after
+    the others, and any other VM stays where it is.
+    """
+
+    def __init__(
+        self,
+        backend: Backend,
+        moves: Sequence[Move],
+        path: SafePath,
+        *,
+        limit: int | None = None,
+        advised: Advice | None = None,
+    ) -> None:
+        super().__init__(backend, moves, limit)
+        self._paths = {move.vm: path for move in moves}
+        self._advised = advised
+        self._report: ProgressCallback = lambda _: None
+        self._error: VmferryError | None = None
+        self._proof: asyncio.Task[None] | None = None
+        """The closing check of the last wave."""
+        self._busy: dict[str, GuestBusy] = {}
+        """Why each postponed move waits."""
+        self._patience = Patience()
+        self._refusals: list[Refused] = []
+        self._as_sent = self._state
+        """The queue at the time of the last write."""
+
+    def add(self, moves: Sequence[Move], path: SafePath) -> None:
+        """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
+        self._append(moves)
+        self._patience = Patience()
+        self._paths |= {move.vm: path for move in moves}
+
+    async def run(self, report: ProgressCallback) -> None:
+        """Carry out the moves. If this is cancelled, running migrations continue in the cluster.
+
+        Raises `Refused` before anything was sent, and the errors of the moves that failed.
+        """
+        self._report = report
+        try:
+            while not self._over:
+                waiting = self._state.ready or self._state.having(ItemState.QUEUED)
+                path = self._paths[waiting[0].vm]
+                async with path(report) as run:
+                    await self._run_waves(replace(run, report=self._on_progress), path)
+            self._require_none_refused()
+        except VmferryError as error:
+            self._halt(error.what)
+            raise
+        finally:
+            self._has_ended = True
+            self.states.close()
+        if aborted := [
+            item.vm for item in self._state.having(ItemState.SKIPPED) if item.vm in self._aborting
+        ]:
+            arrived = len(self._state.having(ItemState.DONE))
+            text = f"{arrived} moved; aborted: {', '.join(sorted(aborted))}"
+            report(Progress("", Stage.DONE, text))
+
+    def _require_none_refused(self) -> None:
+        """Raise the first refusal. The others have been reported as notes."""
+        if not self._refusals:
+            return
+        first = self._refusals[0]
+        if self._state.having(ItemState.DONE):  # `Refused` would say that nothing has changed.
+            raise WorkflowFailed(first.what, fix=first.fix)
+        raise first
+
+    async def _run_waves(self, run: Run, path: SafePath) -> None:
+        """Carry out moves until the next one was confirmed separately."""
+        try:
+            while not self._over:
+                self.changed.clear()
+                if not self._state.ready and not self._state.paused:
+                    await self._wait_for_postponed(run)
+                elif not self._state.wave():
+                    await self.changed.wait()
+                elif wave := self._list_ready(path):
+                    self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
+                    await self._carry_out(run, wave)
+                else:
+                    break
+            await self._wait_for_proof()
+        finally:
+            await cancel(*filter(None, [self._proof]))
+        if self._error is not None:
+            raise self._error
+
+    def _list_ready(self, path: SafePath) -> list[QueueItem]:
+        """Return the next moves, as far as they were confirmed together."""
+        return [*takewhile(lambda item: self._paths[item.vm] is path, self._state.ready)]
+
+    async def _wait_for_postponed(self, run: Run) -> None:
+        """Ask once about each postponed move, and rest if none can begin."""
+        for item in self._state.having(ItemState.QUEUED):
+            if not item.is_postponed or not self._is_due(item):
+                continue
+            busy = self._busy[item.vm]
+            is_busy = await is_still_busy(self._backend, item, busy)
+            if not self._waits(item.vm):
+                continue  # The operator has removed it, or stopped the queue.
+            text = self._patience.announce(busy)
+            if not is_busy:
+                self._put(replace(item, is_postponed=False, text=""))
+            elif self._patience.has_run_out:
+                self._refuse(item.vm, busy)
+            elif text != item.text:
+                self._put(replace(item, text=text))
+                run.about(item.vm).say(Stage.PREPARING, text)
+        if not self._over and not self._state.ready:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self.changed.wait(), ASK_EVERY_S)
+
+    def _put_back(self) -> None:
+        """Queue the moves of a write that was not made again."""
+        for item in self._state.having(ItemState.RUNNING):
+            self._put(replace(item, state=ItemState.QUEUED, text=""))
+        self._forget_sending()
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    def _forget_sending(self) -> None:
+        for item in self._state.having(ItemState.QUEUED):
+            if item.is_sent:
+                self.on_recall(item.vm)
+
+    def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
+        """Put back a wave that was not sent, and postpone or drop the move that was refused."""
+        self._put_back()
+        waiting = [item.vm for item in wave if self._waits(item.vm)]
+        if not waiting:
+            return
+        if not isinstance(refusal, MoveRefused):  # The next move would fare no better.
+            self._refuse(waiting[0], refusal)
+            self._halt(f"the move of {waiting[0]} was refused")
+            return
+        # A move that takes other VMs along is sent alone.
+        vm = refusal.vm if refusal.vm in waiting else waiting[0]
+        if isinstance(refusal, GuestBusy) and not self._patience.has_run_out:
+            self._busy[vm] = refusal
+            self._put(replace(self._state.item(vm), is_postponed=True, text=refusal.what))
+            if self._state.ready:
+                self._report(note(vm, f"{refusal.what}; the others go first"))
+        else:
+            self._refuse(vm, refusal)
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    def _refuse(self, vm: str, refusal: Refused) -> None:
+        self._refusals.append(refusal)
+        self._skip(vm, refusal.what)
+
+    def _skip(self, vm: str, why: str) -> None:
+        self._end(vm, ItemState.SKIPPED, why)
+        if len(self._state.items) > 1:  # Otherwise the last line says it.
+            self._report(note(vm, f"{vm} is skipped, because {why}"))
+
+    async def _carry_out(self, run: Run, wave: Sequence[QueueItem]) -> None:
+        """Move the first of these VMs, and those of the others that can move at the same time."""
+        try:
+            plans = await self._plan_during_proof(run, wave)
+            if plans is None and not self._is_held_up:
+                await run.about(wave[0].vm).wait_for_migrations()
+            if await self._wait_for_companions(run):
+                plans = None
+            if self._is_held_up:
+                if self._waits(wave[0].vm):
+                    self._put(wave[0])
+                if self._state.stopped is not None:
+                    self._change(self._state.with_none_waiting(self._state.stopped))
+                return
+            if plans is None and wave[0].move.waits_for_room:
+                await run.until(partial(has_room, wave[0]), within_s=MEASURED_WITHIN_S)
+            plans = plans or await self._plans(run, wave)
+            if plans.turns and not self._is_next(plans.vms):
+                self._put_back()  # The operator has changed the queue meanwhile.
+            elif going := [plan for plan in plans.plans if self._waits(*plan.vms)]:
+                await self._move(run, replace(plans, plans=going))
+        except Refused as error:
+            self._set_aside(wave, error)
+        except VmferryError as error:
+            if not (running := self._state.having(ItemState.RUNNING)):
+                self._fail_check(error)
+            for item in running:
+                self._fail(item.vm, error)
+            self._forget_sending()
+
+    def _is_next(self, vms: Sequence[str]) -> bool:
+        ahead = self._state.having(ItemState.RUNNING) + self._state.ready
+        return {item.vm for item in ahead[: len(vms)]} == {*vms} and not self._is_held_up
+
+    async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> Wave | None:
+        """Returns when the proof has ended. `None` unless there are plans for the present state."""
+        plans = None
+        if self._proof is not None and not self._proof.done() and has_no_migration(run.cluster):
+            with suppress(VmferryError):  # the cluster may not have settled yet
+                plans = await self._plans(run, wave)
+        await self._wait_for_proof()
+        version = run.cluster.version
+        if plans is None or any(each.verdict.version != version for each in plans.plans):
+            return None
+        return plans if plans.plans else None
+
+    async def _prove(self, check: AsyncExitStack) -> None:
+        try:
+            await check.aclose()
+        except VmferryError as error:
+            self._fail_check(error)
+
+    async def _wait_for_proof(self) -> None:
+        if self._proof is not None:
+            await self._proof
+
+    def _fail_check(self, error: VmferryError) -> None:
+        self._error = self._error or error
+        self._halt("the check of the guests has failed")
+
+    async def _move(self, run: Run, wave: Wave) -> None:
+        """Carry out one write, and begin the check of its guests. After the last write, that is the
+        closing check of the operation."""
+        ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
+        if len(wave.plans) == len(ahead) and not wave.turns:
+            await self._send_and_follow(run, wave)
+            return
+        consented = [vm for item in self._state.items for vm in item.move.reboots]
+        actions = [action for plan in wave.plans for action in plan.verdict.actions]
+        moved = [item.vm for item in self._state.having(ItemState.DONE)]
+        check = ClosingCheck(run, consented, actions, is_interim=True, moved=moved)
+        async with AsyncExitStack() as stack:
+            await stack.enter_async_context(check.watching())
+            await self._send_and_follow(run, wave)
+            if wave.turns and self._over:
+                check.waive()
+            self._proof = asyncio.create_task(self._prove(stack.pop_all()))
+
+    async def _send_and_follow(self, run: Run, wave: Wave) -> None:
+        if not all(map(self._waits, wave.vms)):
+            self._put_back()
+            return
+        items = [self._state.item(vm) for vm in wave.vms]
+        intents = [
+            make_intent(require_vm(run.cluster, item.vm), plan, item, run.bans)
+            for item, plan in zip(items, wave.plans, strict=True)
+        ]
+        with ExitStack() as entries:
+            parts = [entries.enter_context(run.begin(intent)) for intent in intents]
+            self._as_sent = self._state
+            for item in items:
+                if item.vm in wave.turns:
+                    self._put(replace(item, state=ItemState.QUEUED, is_sent=True))
+                else:
+                    self.on_begin(item.vm)
+            sent = SentMoves(self, [*zip(parts, intents, strict=True)], wave.turns)
+            all_of_them = replace(run, entries=tuple(part.entry for part in parts))
+            async with sent.recalling_if_cancelled():
+                if await self._send(all_of_them, wave, items):
+                    await sent.follow()
+
+    async def _send(self, run: Run, wave: Wave, items: Sequence[QueueItem]) -> bool:
+        """Return `False` if somebody was faster, and the moves have to be planned again."""
+        try:
+            await send_moves(run, wave.plans, wave.turns, permanent=items[0].move.permanent)
+        except (Refused, Unknown) as error:
+            due = [*filter(self._is_due, items)]
+            if len(due) == len(items) and not isinstance(error, Entangled):
+                raise
+            self._put_back()
+            return False
+        return True
+
+    async def _wait_for_companions(self, run: Run) -> bool:
+        """Let the VMs that had to move along be rescued, and return whether any was. Stop the queue
+        if one did not arrive."""
+        is_due = run.safeguards.tied and self._state.having(ItemState.DONE)
+        if self._state.stopped is not None or not is_due:
+            return False
+        had_rescue = await run.supervisor.recover_blocked()
+        tied = filter(None, map(run.cluster.vm, run.safeguards.tied))
+        if run.supervisor.list_setbacks() or any(map(blocking_migration, tied)):
+            self._error = WorkflowFailed("a VM that had to move along did not arrive")
+            self._halt("a migration failed")
+        return had_rescue
+
+    # For `SentMoves`
+
+    def still_wants(self, waiting: Sequence[str]) -> bool:
+        if self._is_held_up or self._state.limit != self._as_sent.limit:
+            return False
+        return [item.vm for item in self._state.ready[: len(waiting)]] == [*waiting]
+
+    def on_begin(self, vm: str) -> None:
+        if all(item.vm != vm for item in self._state.items):  # It was removed too late.
+            self._change(replace(self._state, items=(*self._state.items, self._as_sent.item(vm))))
+        now = self._backend.cluster.taken_at
+        self._put(replace(self._state.item(vm), state=ItemState.RUNNING, began_at=now))
+
+    def on_arrival(self, vm: str) -> None:
+        self._end(vm, ItemState.DONE, "")
+
+    def on_recall(self, vm: str) -> None:
+        if self._waits(vm):
+            self._put(replace(self._state.item(vm), is_sent=False))
+        if self._state.stopped is not None:
+            self._halt(self._state.stopped)
+
+    async def on_failure(self, vm: str, error: VmferryError) -> None:
+        if all(item.vm != vm for item in self._state.items):
+            self.on_begin(vm)
+        item = self._state.item(vm)
+        # A backup may have begun while it waited. Before its write that would only have delayed it.
+        busy = await find_job(self._backend, item) if item.is_sent else None
+        if busy is None or self._state.stopped is not None:
+            self._fail(vm, error)
+            return
+        self._busy[vm] = busy
+        self._put(replace(self._as_sent.item(vm), is_postponed=True, text=busy.what))
+        self._report(note(vm, f"{busy.what}; the others go first"))
+
+    async def _plans(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
+        return await plan_wave(run, wave, self._state, self._is_due, self._advised)
+
+    def _is_due(self, item: QueueItem) -> bool:
+        """Return whether the move still applies. If not, skip it."""
+        if not self._waits(item.vm):
+            return False
+        if (why := why_obsolete(self._backend.cluster, item)) is not None:
+            self._skip(item.vm, why)
+        return why is None
+
+    def _on_progress(self, progress: Progress) -> None:
+        self._show_progress(progress)
+        self._report(progress)
+
+    def _fail(self, vm: str, error: VmferryError) -> None:
+        if vm in self._aborting:
+            self._end(vm, ItemState.SKIPPED, ABORTED)
+            if len(self._state.items) > 1:
+                return
+        else:
+            self._end(vm, ItemState.FAILED, str(error))
+        self._error = join_errors([self._error, error]) if self._error else error
+        self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")

@@ -1,0 +1,155 @@
+"""Take back the moves that are in the CIB, but still wait for a free slot.
+
+Pacemaker may begin such a copy at any moment, and would restart the guest if its constraint were
+gone by the end. So the VMs are put into maintenance mode first. For a copy that has begun after
+all, that is the first step of a guard.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Sequence
+
+from backends.analysis.constraints import clearing_own
+from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.moves.outcome import is_preferred_on, why_closed
+from backends.analysis.op_history import operation_key
+from backends.backend import Backend
+from backends.journal.intents import MoveIntent
+from backends.model import commands
+from backends.model.change import Hold
+from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
+from backends.model.errors import Refused, VmferryError
+from backends.model.plan import Action, ActionKind, Command
+from backends.operations.checks.hold_release import (
+    Evidence,
+    Keep,
+    Release,
+    judge_release,
+    list_held,
+)
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+
+RECORDED_WITHIN_S = 2.0
+"""By then the CIB shows an operation that began just before a write. If it takes longer, the
+supervisor guards that copy like any other that has lost its constraint."""
+_ACTIVE = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
+_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
+
+
+def has_begun(cluster: Cluster, move: MoveIntent) -> bool:
+    """Return whether Pacemaker has begun the migration that this move has asked for."""
+    migration, vm = cluster.migration(move.vm), cluster.vm(move.vm)
+    if migration is not None and migration.phase not in _NOT_BEGUN:
+        return migration.target in (move.target, None)
+    known = set(move.calls)
+    for operation in vm.history if vm is not None else ():
+        is_migration = operation.task in ("migrate_to", "migrate_from")
+        is_new = operation_key(operation) not in known
+        if is_migration and is_new and operation.target == move.target:
+            return True
+    return False
+
+
+def is_still_possible(cluster: Cluster, move: MoveIntent) -> bool:
+    """Return whether the state shows nothing against a waiting move."""
+    vm = cluster.vm(move.vm)
+    if vm is None or not _is_waiting(vm, move) or not vm.blocks_on_failure:
+        return False
+    if vm.live_migration.possible is False:
+        return False
+    if any(why_no_libvirt(cluster, node) for node in (*vm.nodes, move.target)):
+        return False
+    return why_closed(cluster, vm, move.target) is None
+
+
+async def are_still_live(backend: Backend, moves: Collection[MoveIntent]) -> bool:
+    """Ask the scheduler whether it would still migrate these VMs to their targets."""
+    try:
+        actions = await backend.simulate(())
+    except VmferryError:
+        return False
+    live = {(each.resource, each.target) for each in actions if each.kind is ActionKind.MIGRATE}
+    return all((each.vm, each.target) in live or has_begun(backend.cluster, each) for each in moves)
+
+
+def needs_hold(cluster: Cluster, move: MoveIntent) -> bool:
+    """Return whether only this move would take the VM off its node. If the node is lost or in
+    standby, a hold would prevent the failover, or let the storage stop below the guest."""
+    vm, source = cluster.vm(move.vm), cluster.node(move.source or "")
+    if vm is None or source is None:
+        return False
+    return _is_waiting(vm, move) and source.state is NodeState.ONLINE and not source.shutting_down
+
+
+def _is_waiting(vm: VM, move: MoveIntent) -> bool:
+    if vm.maintenance or not vm.managed or vm.is_disabled or vm.missing:
+        return False
+    return vm.state in _ACTIVE and vm.node == move.source and is_preferred_on(vm, move.target)
+
+
+async def hold_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
+    """Keep these moves from beginning. Afterwards the state shows those that were faster.
+    `run`: with their entries. Raises what `Run.during_copy` raises."""
+    why = ", so that its migration does not begin"
+    holds = [commands.hold(each.vm, each.vm, why) for each in moves]
+    await run.during_copy(lambda _: holds, Stage.GUARDING)
+    await asyncio.sleep(run.backend.limit_s(RECORDED_WITHIN_S))
+    await run.backend.refresh()
+
+
+async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
+    """Remove the constraints of held moves, and end their holds in the same write. Raises `Refused`
+    if that would harm a guest, and what `Run.after_copy` raises."""
+
+    def list_unbegun() -> list[MoveIntent]:
+        return [each for each in moves if not has_begun(run.cluster, each)]
+
+    def list_holds() -> list[Hold]:
+        names = {each.vm for each in list_unbegun()}
+        return list_held(record for record in run.records if record.resource in names)
+
+    def list_clearing() -> list[Command]:
+        edits = []
+        for each in list_unbegun():
+            edits += clearing_own(require_vm(run.cluster, each.vm), each.target, ())
+        return edits
+
+    def list_edits(_: Cluster) -> list[Command]:
+        return [*(hold.end for hold in list_holds()), *list_clearing()]
+
+    async def require_harmless() -> Sequence[Action]:
+        return await run.require_release(list_holds(), edits=list_clearing())
+
+    await run.after_copy(list_edits, Stage.RELEASING, check=require_harmless)
+
+
+async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
+    """End the holds of copies that have begun, and let them arrive. This is for an operation that
+    cannot stay for a guard. Raises like `release_waiting`."""
+    names = {each.vm for each in moves}
+    holds = list_held(record for record in run.records if record.resource in names)
+    ends = [hold.end for hold in holds]
+
+    async def require_harmless() -> None:
+        # The nodes are not asked whether it can migrate: the guest may have left already.
+        actions = await predict_side_effects(run.backend, ends, at_once=True)
+        verdict = judge_release(Release(holds), run.cluster, Evidence(actions))
+        if isinstance(verdict, Keep):
+            raise Refused(f"Pacemaker would {verdict.why}")
+
+    if holds:
+        await run.after_copy(lambda _: ends, Stage.RELEASING, check=require_harmless)
+
+
+def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterator[tuple[str, str]]:
+    """Yield each VM for which a recall was cut short, with what the operator has to know."""
+    for move in moves:
+        vm = cluster.vm(move.vm)
+        if vm is not None and vm.own_maintenance == commands.HELD:
+            yield vm.id, f"{vm.id} stays in maintenance mode until `vmferry abort {vm.id}`"
+        elif vm is not None and _is_waiting(vm, move) and not has_begun(cluster, move):
+            yield vm.id, f"the move of {vm.id} was not called off, so Pacemaker will still make it"

@@ -1,0 +1,216 @@
+"""A move as a transaction: prepare, journal, move, follow, verify, remove the constraint.
+
+It is the same for every backend: progress is read from the cluster state, and the plan's commands
+go through the `Writer`. Constraints are not changed while a migration is running.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from msgspec import Struct
+
+from backends.aio.limits import stretch
+from backends.analysis.constraints import clearing_own, removed_by_move
+from backends.analysis.moves.outcome import (
+    GUARDED,
+    SETTLED_S,
+    MoveOutcome,
+    is_preferred_on,
+    judge_move,
+)
+from backends.analysis.states import standing_text
+from backends.journal.format import End
+from backends.journal.intents import MoveIntent
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import Refused, WorkflowFailed, join_errors
+from backends.model.plan import ActionKind, Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.outcome import Claim, Outcome
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.recovery import blocking_migration
+from backends.operations.workflows.move.failure import failed_move
+
+IDLE_S = 60.0
+"""If the cluster does nothing at all about a move for this long, it will not do it."""
+_NOT_MOVED = (MoveOutcome.FAILED, MoveOutcome.CALLED_OFF, MoveOutcome.IGNORED)
+
+
+class EndedMove(Struct, frozen=True):
+    """A move whose migration is over. Its constraint may still be set."""
+
+    run: Run
+    intent: MoveIntent
+    outcome: Outcome
+    before: Cluster
+    """The state when the move had been sent."""
+    vm: VM
+    """The VM at the end of the migration."""
+
+    @property
+    def is_as_planned(self) -> bool:
+        """Whether the VM has arrived live, and needed no rescue."""
+        has_moved = self.outcome.end is MoveOutcome.MOVED and self.vm.node == self.intent.target
+        return has_moved and self.outcome.failure is None and not self.intent.reboot
+
+    def without_blame(self) -> EndedMove:
+        """Return it for a guard that the operation itself has caused, and no colleague."""
+        if self.outcome.end is not MoveOutcome.DISTURBED:
+            return self
+        return replace(self, outcome=replace(self.outcome, end=MoveOutcome.ENDANGERED))
+
+
+async def complete_migration(run: Run, intent: MoveIntent) -> None:
+    """Follow a move that was sent, verify its result, remove its constraint, and close its journal
+    entry.
+
+    The removal may stop the guests that `run` allows. A later run stops none, since whoever
+    confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
+    """
+    ended = await follow_move(run, intent)
+    await finish_move(ended)
+    announce_arrival(ended)
+
+
+async def follow_move(
+    run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool] = lambda _: False
+) -> EndedMove:
+    """Wait for the end of a move. It has none while it `is_waiting`. Raises `WorkflowFailed`."""
+    before = run.cluster
+    outcome = await run.supervisor.follow(run, _make_claim(run, intent, is_waiting))
+    vm = require_vm(run.cluster, intent.vm)
+    if outcome.end not in (*GUARDED, MoveOutcome.BLOCKED):
+        run.say(Stage.PROVING, f"{standing_text(vm)}: {outcome.end.value}", is_detail=True)
+    return EndedMove(run, intent, outcome, before, vm)
+
+
+async def finish_move(ended: EndedMove) -> None:
+    """Remove the constraint, and close the entry. Raises `WorkflowFailed` unless the move has
+    ended as it was confirmed."""
+    run, intent, outcome, before = ended.run, ended.intent, ended.outcome, ended.before
+    entry, target, end, vm = run.entry, intent.target, outcome.end, ended.vm
+    if end is MoveOutcome.IGNORED and run.cluster.migration(vm.id) is not None:
+        what = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}"
+        raise WorkflowFailed(what, fix=_why_idle(vm, target))
+    if end in GUARDED:  # the guard has removed the constraint, and closed the entry
+        if outcome.failure is None and vm.node == target:
+            return
+        beside = outcome.failed_beside
+        raise outcome.failure or failed_move(before, run.cluster, intent, end, beside)
+    entry.note(Stage.PROVING, end.value)
+    if end is MoveOutcome.BLOCKED:
+        # The entry stays open until the VM is recovered, which removes its constraint.
+        if outcome.failure is not None and blocking_migration(vm) is None:
+            entry.close(MoveOutcome.FAILED.value, End.NOT_MOVED)
+        raise outcome.failure or failed_move(before, run.cluster, intent, end)
+    expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
+    closed = End.NOT_MOVED if end in _NOT_MOVED else End.DONE
+    errors, ahead = [*filter(None, [outcome.failure])], _list_failed_ahead(run, run.cluster, vm)
+    try:
+        await clear_moves(run, [intent], has_failed=end is not expected)
+    except Refused as error:
+        entry.close(f"{end.value}; its constraint stays", closed)
+        now = standing_text(require_vm(run.cluster, intent.vm))
+        what = f"{now} after the move ({end.value}), and its constraint remains: {error.what}"
+        fix = f"vmferry clear {vm.id} shows what would happen without it"
+        raise join_errors([*errors, WorkflowFailed(what, fix=fix)]) from error
+    entry.close(end.value, closed)
+    if end is not expected or vm.node != target:
+        errors.append(failed_move(before, run.cluster, intent, end, ahead))
+    if errors:
+        raise join_errors(errors)
+
+
+def announce_arrival(ended: EndedMove) -> None:
+    intent, result = ended.intent, ended.outcome.result
+    if ended.outcome.end in GUARDED:
+        return  # The guard has said where the VM is.
+    how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
+    text = str(result or f"{intent.vm} is on {intent.target} ({how})")
+    ended.run.say(Stage.DONE, text, result=result, node=intent.target)
+
+
+def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool]) -> Claim:
+    def judge(cluster: Cluster, vm: VM, quiet_s: float) -> MoveOutcome:
+        if is_waiting(cluster):
+            return MoveOutcome.UNDERWAY
+        end = judge_move(cluster, vm, intent.target, intent.calls, quiet_s)
+        if end is not MoveOutcome.UNDERWAY:
+            return end
+        if quiet_s >= SETTLED_S and _list_failed_ahead(run, cluster, vm):
+            return MoveOutcome.CALLED_OFF
+        return MoveOutcome.IGNORED if quiet_s > stretch(IDLE_S) else end
+
+    return Claim(
+        vm=intent.vm,
+        source=intent.source,
+        target=intent.target,
+        calls=intent.calls,
+        removed=intent.removed if run.entry.intent.run else None,
+        confirmed=intent.confirmed,
+        judge=judge,
+        is_move=True,
+        reboots=intent.reboot,
+    )
+
+
+async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
+    """Remove the constraints, the holds and the protection in one write. If a constraint is to
+    stay, only the holds of its move end now. Raises `Refused`."""
+    names = {each.vm for each in moves}
+    kept = {each.vm for each in moves if each.keep}
+    # The first releases did not record which constraints a move may remove.
+    is_old = any(entry.intent.run is None for entry in run.entries)
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        edits = []
+        for move in moves:
+            vm = cluster.vm(move.vm)
+            if vm is not None and not move.keep:
+                earlier = removed_by_move(vm, move.target) if is_old else move.removed
+                edits += clearing_own(vm, move.target, earlier)
+        return edits
+
+    def list_spent(_: Cluster) -> list[Record]:
+        return [each for each in run.records if each.cause in names and each.resource not in kept]
+
+    async def require_to_stay() -> None:
+        """Refuse another migration after a failed one: it may restart the guest again."""
+        edits = list_edits(run.cluster) if has_failed else []
+        for action in await predict_side_effects(run.backend, edits) if edits else ():
+            if action.resource in names and action.kind is ActionKind.MIGRATE:
+                what = f"without it Pacemaker would {action}, and a migration has just failed"
+                raise Refused(what)
+
+    if not (list_edits(run.cluster) or list_spent(run.cluster)):
+        return
+    clear = partial(
+        run.change, list_edits, Stage.CLEARING, check=require_to_stay, taken_back=list_spent
+    )
+    if names & run.safeguards.tied:  # a companion may have to be rescued first
+        await run.wait_for_migrations(Stage.CLEARING)
+        await run.supervisor.wait_for_rescues()
+        with suppress(Refused):
+            await clear()
+            return
+        await run.supervisor.recover_blocked()
+    await clear()
+
+
+def _list_failed_ahead(run: Run, cluster: Cluster, vm: VM) -> list[str]:
+    """Return the companions whose copies have failed before the turn of this VM."""
+    ahead = filter(None, map(cluster.vm, run.safeguards.ahead_of(vm.id)))
+    return [each.id for each in ahead if blocking_migration(each)]
+
+
+def _why_idle(vm: VM, target: str) -> str | None:
+    advice = ["it is in maintenance mode: Pacemaker continues when that ends"] * vm.maintenance
+    if is_preferred_on(vm, target):
+        advice.append(f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}")
+    return "; ".join(advice) or None

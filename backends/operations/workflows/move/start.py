@@ -1,0 +1,188 @@
+"""The first half of a move: journal it, check it once more, and send it in one write."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from itertools import chain
+
+from backends.analysis.constraints import clear_command, left_over, removable
+from backends.analysis.moves.queue import QueueItem
+from backends.analysis.moves.verdict import assess_move, make_plan, refusal
+from backends.analysis.op_history import calls, ran_on_before
+from backends.backend import Backend
+from backends.journal.format import End
+from backends.journal.intents import MoveIntent
+from backends.model import commands
+from backends.model.cluster import VM
+from backends.model.errors import MoveRefused, Refused, VmferryError
+from backends.model.plan import ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.checks.bystanders import find_dependents
+from backends.operations.checks.facts import find_busy
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+
+
+def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> MoveIntent:
+    """`bans`: see `Run`. Raises `Refused`."""
+    if plan.verdict.kind is VerdictKind.REFUSED:
+        raise Refused("; ".join(plan.verdict.reasons))
+    return MoveIntent(
+        vm=vm.id,
+        source=vm.node,
+        target=plan.node,
+        reboot=plan.verdict.restarts(vm.id),
+        confirmed=tuple(dict.fromkeys((*plan.verdict.reboots, *item.move.reboots))),
+        calls=calls(vm),
+        keep=plan.keep,
+        removed=() if plan.keep else removable(vm, plan.node, bans),
+        queued_at=item.queued_at,
+        undoes=item.move.undoes,
+    )
+
+
+async def send_moves(
+    run: Run, plans: Sequence[Plan], turns: Mapping[str, str], *, permanent: bool
+) -> None:
+    """Send these moves in one write, once no other migration is running. `run`: with an entry for
+    each. `turns`: see `Wave`. `permanent`: their constraints stay after the operation.
+
+    Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
+    """
+    targets = {vm: plan.node for plan in plans for vm in plan.vms}
+    verdicts = [plan.verdict for plan in plans]
+    beside = {action.resource for each in verdicts for action in each.actions} - targets.keys()
+    run = replace(
+        run,
+        stoppable=[vm for entry in run.entries for vm in entry.intent.confirmed],
+        expected_to_fail={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
+        overcommitted=[
+            *run.overcommitted,
+            *(vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms),
+        ],
+    )
+    for vm, node in targets.items():
+        run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
+    try:
+        if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
+            what = f"Pacemaker does not answer on any node: {silence.reason}"
+            raise Refused(what, fix="try again")
+        needed = (_list_commands(require_vm(run.cluster, vm), to) for vm, to in targets.items())
+        await run.require_permission([command for each in needed for command in each])
+        await _require_idle_companions(run.backend, verdicts)
+        check = partial(_require_no_worse, run.backend, plans)
+        edits = [commands.moves(targets, keep=permanent)]
+        if turns:
+            edits.append(commands.take_turns(turns))
+            check = partial(_require_independent, run.backend, plans)
+        await run.change(lambda _: edits, Stage.MOVING, check=check)
+    except VmferryError as error:
+        may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
+        if isinstance(error, Refused) or not may_have_arrived:
+            for entry in run.entries:
+                entry.close(f"not sent: {error.what}", End.NOT_MOVED)
+        raise
+
+
+async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]) -> None:
+    """Raise `GuestBusy` for a VM that would move along, unless its failure was confirmed."""
+    for verdict in verdicts:
+        known = {*verdict.vms, *verdict.expected_failures}
+        along = [action for action in verdict.actions if action.resource not in known]
+        for busy in (await find_busy(backend, along)).values():
+            raise busy
+
+
+def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
+    history = [commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
+    return (*history, commands.move(vm.id, node), clear_command(vm, node))
+
+
+async def plan_together(
+    backend: Backend, places: Mapping[str, str], *, keep: bool
+) -> list[Plan] | None:
+    """Plan these moves with one question to the scheduler. Return `None` unless each VM migrates
+    live and stays, and nothing else moves. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    vms = [*filter(None, map(cluster.vm, places))]
+    if len(vms) < len(places) or any(refusal(cluster, (vm.id,), places[vm.id]) for vm in vms):
+        return None
+    steps = [[commands.moves(places)]]
+    if not keep:
+        steps.append([clear_command(vm, places[vm.id]) for vm in vms])
+    fence_devices = {each.id for each in cluster.resources if each.is_fence_device}
+    plans = {}
+    for action in chain.from_iterable(await backend.simulate_states(steps)):
+        name = action.resource
+        if name in fence_devices:
+            continue
+        if action.kind is not ActionKind.MIGRATE or action.target != places.get(name, ""):
+            return None
+        prediction = Prediction((action,), (), cluster.version)
+        verdict = assess_move(cluster, (name,), places[name], prediction)
+        plans[name] = make_plan(cluster, verdict, keep=keep)
+    if len(plans) < len(places) or any(plan.verdict.lifted for plan in plans.values()):
+        return None
+    return [plans[vm] for vm in places]
+
+
+class Entangled(Refused):
+    """Moves that were planned for one write are no longer independent, and need a new plan."""
+
+
+async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
+    """Plan again if the cluster has changed. Raises `Entangled`."""
+    if all(plan.verdict.version == backend.cluster.version for plan in plans):
+        return
+    places = {vm: plan.node for plan in plans for vm in plan.vms}
+    dependents = await find_dependents(backend, [*places])
+    has_constraint = any(left_over(require_vm(backend.cluster, vm)) for vm in places)
+    is_free = not has_constraint and not any(dependents.values())
+    if not is_free or await plan_together(backend, places, keep=plans[0].keep) is None:
+        raise Entangled(f"{all_of(places)} can no longer be moved in one write")
+
+
+async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
+    """Whether these moves are all live in one write, with no effect that no plan mentions.
+
+    Raises what `Backend.simulate` raises.
+    """
+    places = {vm: plan.node for plan in plans for vm in plan.vms}
+    said = {action.what for plan in plans for action in plan.verdict.actions}
+    predicted = await predict_side_effects(backend, [commands.moves(places)])
+    live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
+    arrive = all(live.get(vm) == node for vm, node in places.items())
+    return arrive and all(a.resource in places or a.what in said for a in predicted)
+
+
+def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
+    """Raises `Refused` if the move would remove a ban that its plan did not show."""
+    if new := all_of(each for each in verdict.lifted if each not in confirmed):
+        what = f"somebody has set {new} since the plan was made, and the move would remove that"
+        raise MoveRefused(verdict.vms[0], what, fix="check the new plan")
+
+
+async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
+    """Plan again if the cluster has changed. Raises `Refused` if a verdict has become worse."""
+    if all(plan.verdict.version == backend.cluster.version for plan in plans):
+        return
+    for plan in plans:
+        new = (await backend.plan(plan.vms, plan.node, keep=plan.keep)).verdict
+        require_no_new_ban(new, plan.verdict.lifted)
+        if not new.no_worse_than(plan.verdict):
+            raise MoveRefused(
+                plan.vms[0],
+                f"the cluster has changed since the plan was made: it is now {new.kind.value}"
+                + (f" ({new.reasons[0]})" if new.reasons else ""),
+                fix="check the new plan",
+            )
+    if len(plans) > 1 and not await can_run_together(backend, plans):
+        names = all_of(vm for plan in plans for vm in plan.vms)
+        raise Refused(
+            f"the cluster has changed since: {names} can no longer migrate in parallel",
+            fix="move them one after the other",
+        )

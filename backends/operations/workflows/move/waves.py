@@ -1,0 +1,168 @@
+"""Plan a wave: the queued moves that are sent in one write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import batches, needs_own_batch
+from backends.analysis.moves.capacity import Capacity
+from backends.analysis.moves.queue import QueueItem, QueueState
+from backends.backend import Backend
+from backends.model.cluster import Cluster
+from backends.model.errors import (
+    MoveRefused,
+    VmferryError,
+)
+from backends.model.plan import Plan, Verdict
+from backends.model.replace import replace
+from backends.operations.checks.safeguards import Safeguards, derive_safeguards
+from backends.operations.planning.pacing import find_pacing
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.workflows.move.delays import (
+    find_restart,
+    why_obsolete,
+)
+from backends.operations.workflows.move.start import (
+    can_run_together,
+    plan_together,
+    require_no_new_ban,
+)
+
+Advice = Callable[[Verdict], Verdict]
+"""Adjusts a verdict to the doctor's findings."""
+
+
+class Wave(Struct, frozen=True):
+    plans: Sequence[Plan]
+    """One for each VM."""
+    turns: Mapping[str, str] = {}
+    """The VMs that do not begin at once, each with the VM for which it waits."""
+
+    @property
+    def vms(self) -> list[str]:
+        return [vm for plan in self.plans for vm in plan.vms]
+
+
+async def plan_wave(
+    run: Run,
+    items: Sequence[QueueItem],
+    queue: QueueState,
+    is_due: Callable[[QueueItem], bool],
+    advised: Advice | None,
+) -> Wave:
+    """Plan the next write, from the first of these moves on. Raises the reason if the first cannot
+    begin."""
+    if len(items) == 1:
+        return Wave(await _plan_batch(run, items, Safeguards(), is_due, advised))
+    queued = [item.vm for item in queue.items]
+    expected = await derive_safeguards(run.backend, run.terms, run.forecasts, queued)
+    if wave := await _plan_independent(run, items, expected, queue.limit, advised):
+        return wave
+    batch = next(batches({item.vm: item.trip for item in items}, (), queue.limit))
+    return Wave(await _plan_batch(run, items[: len(batch)], expected, is_due, advised))
+
+
+async def _plan_independent(
+    run: Run, items: Sequence[QueueItem], expected: Safeguards, limit: int, advised: Advice | None
+) -> Wave | None:
+    """Plan more moves than can begin at once. Return `None` unless that is safe for all of them:
+    whatever is wrong with one is reported in its turn."""
+    keep = items[0].move.keep
+    unfit = [
+        item.vm
+        for item in items
+        if item.move.waits_for_room
+        or item.move.keep != keep
+        or why_obsolete(run.cluster, item)
+        or find_restart(run.cluster, item.vm)
+    ]
+    pacing = (await find_pacing(run.backend, expected, limit)).without(unfit)
+    trips = {item.vm: item.trip for item in items}
+    protected = expected.apply_to(run.cluster)
+    alone = {vm.id for vm in protected.vms if needs_own_batch(vm)} | expected.tied | {*unfit}
+    grouped = batches(trips, alone, limit)
+    vms, turns = pacing.join({vm: trips[vm] for vm in batch} for batch in grouped)
+    if not vms:
+        return None
+    plans = await plan_together(run.backend, {vm: trips[vm][1] for vm in vms}, keep=keep)
+    if plans is None:
+        return None
+    try:
+        plans = [_judge(plan, item, advised) for plan, item in zip(plans, items, strict=False)]
+    except MoveRefused:
+        return None
+    if any(plan.reboots or plan.verdict.expected_failures for plan in plans):
+        return None
+    return Wave(plans, turns)
+
+
+async def _plan_batch(
+    run: Run,
+    items: Sequence[QueueItem],
+    expected: Safeguards,
+    is_due: Callable[[QueueItem], bool],
+    advised: Advice | None,
+) -> list[Plan]:
+    """Plan moves that all begin at once. Only protected VMs without companions share a write."""
+    plans: list[Plan] = []
+    for item in items:
+        try:
+            if not is_due(item):
+                continue
+            plan = await _plan_move(run.backend, item, advised)
+            require_no_new_ban(plan.verdict, run.bans)
+        except VmferryError:
+            if plans:
+                break  # it is tried again when these have arrived
+            raise
+        vm = require_vm(expected.apply_to(run.cluster), item.vm)
+        alone = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
+        alone = alone or item.move.waits_for_room
+        if plans and (alone or plan.keep != plans[0].keep):
+            break
+        plans.append(plan)
+        if alone:
+            break
+    if len(plans) > 1 and not await can_run_together(run.backend, plans):
+        del plans[1:]
+    return plans
+
+
+async def _plan_move(backend: Backend, item: QueueItem, advised: Advice | None) -> Plan:
+    """Plan a move again. Raises `MoveRefused` if it is worse than what was confirmed."""
+    if restart := find_restart(backend.cluster, item.vm):
+        raise restart
+    plan = await backend.plan([item.vm], item.move.node, keep=item.move.keep)
+    return _judge(plan, item, advised)
+
+
+def _judge(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
+    """Add the doctor's findings. Raises `MoveRefused` if that is worse than what was confirmed."""
+    verdict = advised(plan.verdict) if advised else plan.verdict
+    is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
+    # The job may have ended since the doctor's report. The write asks again.
+    if not is_only_busy or item.move.allows(verdict):
+        plan = replace(plan, verdict=verdict)
+    if not item.move.allows(plan.verdict):
+        reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
+        raise MoveRefused(
+            item.vm,
+            (
+                f"moving {item.vm} to {item.move.node} is now "
+                f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
+                "confirmed"
+            ),
+            fix="check the new plan",
+        )
+    return plan
+
+
+def has_room(item: QueueItem, cluster: Cluster) -> bool:
+    node, vm = cluster.node(item.move.node), cluster.vm(item.vm)
+    if node is None or vm is None:
+        return True  # There is nothing to wait for: the move will be refused.
+    capacity = Capacity(cluster)
+    return capacity.is_known(vm, node.name) and capacity.fits([vm], node.name)

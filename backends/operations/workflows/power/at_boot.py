@@ -1,0 +1,73 @@
+"""What a start may do when nobody has asked for it, because a node has booted. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from backends.model.cluster import Cluster
+from backends.model.shutdown import START_CLUSTER
+from backends.operations.workflows.power.nodes import list_members
+from backends.operations.workflows.power.readiness import has_quorum
+
+NOT_SHUT_DOWN = "the cluster is not shut down"
+
+
+def why_needless(cluster: Cluster, own: str | None) -> str | None:
+    """Return why this boot starts nothing. `own`: the node that has booted, if that is known."""
+    marks = cluster.shutdown
+    if not marks:
+        return NOT_SHUT_DOWN
+    if marks.unreadable or has_automatic_resources(cluster):
+        return None
+    is_planned = any(not each.stamp.is_resumed for each in marks.resources)
+    awaited = [each.node for each in marks.nodes if each.stamp.starts_by_itself]
+    if is_planned or not awaited:
+        return f"{marks}, and waits for an operator's `{START_CLUSTER}`"
+    if own is not None and own not in awaited:
+        return f"the start after the last shutdown is over for {own}"
+    return None
+
+
+def has_automatic_resources(cluster: Cluster) -> bool:
+    return any(each.stamp.starts_by_itself for each in cluster.shutdown.resources)
+
+
+def list_reserved(cluster: Cluster) -> list[str]:
+    """Return the marked resources that only an operator may start."""
+    return [m.resource for m in cluster.shutdown.resources if not m.stamp.starts_by_itself]
+
+
+def is_past_waiting(cluster: Cluster) -> bool:
+    """Return whether another start has already gone on without the missing nodes."""
+    marks = cluster.shutdown
+    return has_quorum(cluster) and (marks.stamp.is_resumed or not marks.resources)
+
+
+def list_outsiders(cluster: Cluster) -> list[str]:
+    """Return the marked nodes that were outside the cluster, and stay there. Where Pacemaker was
+    enabled, any boot would have ended that."""
+    marks = cluster.shutdown.nodes
+    return [each.node for each in marks if each.node in each.stamp.absent and not each.was_enabled]
+
+
+def may_join(cluster: Cluster, name: str, boot_ids: Mapping[str, str | None]) -> bool:
+    """Return whether Pacemaker may be started on this node, which is outside the cluster."""
+    mark, stamp = cluster.shutdown.node(name), cluster.shutdown.stamp
+    if mark is not None and not mark.stamp.is_resumed:
+        return name not in list_outsiders(cluster)
+    if name in stamp.absent or not has_automatic_resources(cluster):
+        return False
+    if stamp.is_resumed:
+        # It has rejoined once. Unless all nodes have lost power again, it was fenced or stopped.
+        return not has_quorum(cluster) and stamp.boot_id not in boot_ids.values()
+    return not _was_fenced(cluster, name)  # The power failed before the nodes were marked.
+
+
+def _was_fenced(cluster: Cluster, name: str) -> bool:
+    return has_quorum(cluster) and any(each.node == name for each in cluster.fencing)
+
+
+def are_too_few(cluster: Cluster, silent: Collection[str]) -> bool:
+    """Return whether most members are missing. They may have a newer CIB, and run the VMs."""
+    members = list_members(cluster)
+    return not has_quorum(cluster) and 2 * len({*members} & {*silent}) > len(members)

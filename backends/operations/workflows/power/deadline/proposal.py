@@ -1,0 +1,69 @@
+"""Makes a proposal that nothing can refuse out of the plan of a shutdown."""
+
+from __future__ import annotations
+
+from backends.model.overview import Fate, Overview, Row
+from backends.model.replace import replace
+from backends.model.text import span_text
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.sending.run import Run
+from backends.operations.workflows.power.course import ShutdownPlan
+from backends.operations.workflows.power.deadline.clock import Clock, attempt
+from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.run import TimedShutdown
+from backends.operations.workflows.power.options import ShutdownOptions
+from backends.operations.workflows.power.shutdown import draft_shutdown, propose_shutdown
+
+_UNATTENDED_PLAN_S = 3.0
+"""The run does not need the plan, and its time is taken from the guests."""
+_ATTENDED_PLAN_S = 20.0
+
+
+async def propose_in_time(
+    context: Context, options: ShutdownOptions, outcome: Outcome
+) -> Proposal[ShutdownPlan]:
+    """Plan for a short time, or do without a plan. The run fills `outcome` in."""
+    within_s = options.within_s
+    assert within_s is not None
+
+    async def carry_out(_proposal: Proposal[ShutdownPlan], run: Run) -> None:
+        await TimedShutdown(run, options, Clock(within_s, options.began), outcome).carry_out()
+
+    rows = tuple(
+        Row(vm.id, Fate.STOPS, vm.nodes[0]) for vm in context.backend.cluster.vms if vm.nodes
+    )
+    running = tuple(row.vm for row in rows)
+    force_s = Clock(within_s, None).times.force_s
+    forcing = f"all guests shut down, and are forced off after {span_text(force_s)}"
+    proposal = replace(
+        draft_shutdown(context, ShutdownPlan(options, serves_storage=False)),
+        run=carry_out,
+        version=None,
+        stopped=running,
+        requested=running,
+        overview=Overview(rows),
+        effects=(Remark(forcing, Level.CAUTION),),
+    )
+
+    async def add_plan() -> None:
+        nonlocal proposal
+        planned = await propose_shutdown(context, options)
+        # Only what is shown is taken over, and nothing that is checked or needs consent.
+        proposal = replace(
+            proposal,
+            plan=planned.plan,
+            commands=planned.commands,
+            actions=planned.actions,
+            overview=planned.overview,
+            effects=planned.effects or proposal.effects,
+            forecast=planned.forecast,
+            warnings=planned.warnings,
+            steps=planned.steps,
+            not_checked=planned.not_checked,
+        )
+
+    limit_s = _ATTENDED_PLAN_S if options.began is None else min(_UNATTENDED_PLAN_S, within_s / 40)
+    if failure := await attempt(add_plan(), limit_s):
+        unknown = f"what is in the way ({failure}); the shutdown does not wait for that"
+        return replace(proposal, not_checked=(unknown,))
+    return proposal

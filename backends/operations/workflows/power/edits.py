@@ -1,0 +1,286 @@
+"""The writes of a shutdown and of a start. Each list is empty once it has been written. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from backends.analysis.hosts import why_no_libvirt
+from backends.model import commands
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.plan import Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.model.resources import Resource, ResourceKind
+from backends.model.shutdown import SHUTDOWN, STOPPED_BY_SHUTDOWN, NodeMark, ResourceMark, Stamp
+from backends.model.text import some_of
+from backends.operations.workflows.change.proofs import is_stopped_role
+from backends.operations.workflows.change.resources import ROLE
+from backends.operations.workflows.reboot.rejoin import list_promoted
+
+Write = tuple[Command, ...]
+
+
+def count_vms(names: Collection[str]) -> str:
+    return "1 VM" if len(names) == 1 else f"{len(names)} VMs"
+
+
+def why_unstoppable(cluster: Cluster, vm: VM) -> str | None:
+    """Return why Pacemaker cannot stop this active VM, or would fence a node if it tried."""
+    node = cluster.node(vm.node or "")
+    if node is None:
+        return None
+    if vm.orphan:
+        return "it is no longer in the configuration"
+    if vm.state is VMState.BLOCKED:
+        return "it is blocked"
+    if vm.maintenance or node.maintenance:
+        return f"{'it' if vm.maintenance else node.name} is in maintenance mode"
+    if not vm.managed:
+        return "it is unmanaged"
+    if node.state not in LOST and why_no_libvirt(cluster, node.name):
+        return f"libvirt is down on {node.name}, where a stop would get the node fenced"
+    return None
+
+
+def list_due_vms(cluster: Cluster) -> list[VM]:
+    """Return the VMs to disable. A stopped one is among them if it is meant to run, because it
+    might start as soon as the others have made room."""
+    return [vm for vm in cluster.vms if not vm.is_disabled and not why_unstoppable(cluster, vm)]
+
+
+def list_services(cluster: Cluster) -> list[Resource]:
+    """Return the storage and all other resources that stop after the VMs. Fence devices stay."""
+    return [
+        each
+        for each in cluster.resources
+        if each.kind in (ResourceKind.PRIMITIVE, ResourceKind.BUNDLE) and not each.is_fence_device
+        if all(above.kind is not ResourceKind.BUNDLE for above in _list_parents(cluster, each))
+    ]
+
+
+def is_cloned(cluster: Cluster, resource: Resource) -> bool:
+    kinds = {each.kind for each in (resource, *_list_parents(cluster, resource))}
+    return bool(kinds & {ResourceKind.CLONE, ResourceKind.BUNDLE})
+
+
+def _list_parents(cluster: Cluster, resource: Resource) -> Iterator[Resource]:
+    if (parent := cluster.resource(resource.parent or "")) is not None:
+        yield parent
+        yield from _list_parents(cluster, parent)
+
+
+def _list_due_services(cluster: Cluster) -> Iterator[Resource]:
+    for each in list_services(cluster):
+        roles = (one.own_target_role for one in (each, *_list_parents(cluster, each)))
+        if not each.orphan and not is_stopped_role(next(filter(None, roles), None)):
+            yield each
+
+
+def stop_vms(
+    cluster: Cluster,
+    owner: Record,
+    *,
+    until: str = "",
+    starts_by_itself: bool = False,
+    vms: Collection[VM] | None = None,
+) -> Write:
+    """Disable all VMs in one transition, in which their orders hold and none migrates. The other
+    resources are marked now too, because some of them stop with a VM. Earlier marks are renewed.
+    `vms`: by default those that Pacemaker can stop."""
+    vms = list_due_vms(cluster) if vms is None else vms
+    if not vms and cluster.stale_pacemaker():
+        return ()
+    stamp = _choose_stamp(cluster, owner, until, starts_by_itself, vms)
+    marked = {each.resource for each in cluster.shutdown.resources}
+    services = [each for each in _list_due_services(cluster) if vms or each.id in marked]
+    edits = (
+        *_renew_marks(cluster, stamp),
+        *_mark(cluster, stamp, (*vms, *services)),
+        *(commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
+        *(commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
+    )
+    if not vms:
+        return _join("renew the marks of the shutdown", edits)
+    return _join("stop the VMs, and remember where they ran", edits)
+
+
+def stop_services(
+    cluster: Cluster, owner: Record, *, until: str = "", starts_by_itself: bool = False
+) -> Write:
+    due = [*_list_due_services(cluster)]
+    marks = _mark(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
+    stops = (commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
+    return _join("stop storage and all other resources", (*marks, *stops))
+
+
+def mark_nodes(
+    cluster: Cluster,
+    found: Iterable[NodeMark],
+    owner: Record,
+    *,
+    until: str = "",
+    starts_by_itself: bool = False,
+) -> list[Command]:
+    """Return a command for each node whose mark lacks something. `found`: the nodes as they are."""
+    if cluster.stale_pacemaker():
+        return []
+    stamp = _choose_stamp(cluster, owner, until, starts_by_itself)
+    due = []
+    for each in found:
+        earlier = cluster.shutdown.node(each.node)
+        mark = replace(each, stamp=stamp)
+        if earlier is not None:
+            # An earlier run may have disabled Pacemaker and stopped guests.
+            units = earlier.units if earlier.was_enabled or not each.units else each.units
+            guests = tuple(dict.fromkeys((*earlier.guests, *each.guests)))
+            mark = replace(mark, units=units, guests=guests)
+        if mark != earlier and each.node not in cluster.shutdown.unreadable:
+            due.append(commands.mark_for_shutdown(mark))
+    is_missed = any(n.state in LOST and n.kind is NodeKind.MEMBER for n in cluster.nodes)
+    if due and is_missed and cluster.quorum and cluster.version:
+        # That node may boot first, and count up the epoch of its old CIB until it would win.
+        due.append(commands.set_admin_epoch(cluster.version.admin_epoch + 1))
+    return due
+
+
+def _choose_stamp(
+    cluster: Cluster, owner: Record, until: str, starts_by_itself: bool, due: Collection[VM] = ()
+) -> Stamp:
+    """Return a new stamp, or that of the shutdown which this run continues."""
+    marks, earlier = cluster.shutdown, cluster.shutdown.stamp
+    new = Stamp(owner.by, owner.since, until, starts_by_itself, _list_absent(cluster))
+    if not earlier.since and not marks.resources:
+        return new
+    if earlier.is_resumed or due or list_due_vms(cluster):
+        return new
+    if starts_by_itself and not marks.starts_by_itself:
+        return earlier  # An operator has shut the cluster down, and decides when it starts.
+    if marks.starts_by_itself and owner.since > earlier.since:
+        return replace(new, absent=earlier.absent)  # This ends a start that has written nothing.
+    return earlier if marks.starts_by_itself else replace(earlier, until=until or earlier.until)
+
+
+def _list_absent(cluster: Cluster) -> tuple[str, ...]:
+    """Return the nodes that are outside the cluster, unless a shutdown has taken them out."""
+    marks = cluster.shutdown.nodes
+    awaited = {m.node for m in marks if m.node not in m.stamp.absent and not m.stamp.is_resumed}
+    # An unclean node has not left on purpose: its battery was probably the first to run out.
+    outside = (node.name for node in cluster.nodes if node.state in LOST and not node.unclean)
+    return tuple(name for name in outside if name not in awaited)
+
+
+def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
+    """Renew the marks of stopped resources, and remove those that no longer apply."""
+    for name in list_stopped_on_purpose(cluster):
+        yield commands.delete_meta(name, SHUTDOWN)
+        yield commands.end_start_preference(name)
+    for mark in list_disabled(cluster).values():
+        waits_for_operator = not mark.stamp.starts_by_itself and not mark.stamp.is_resumed
+        if not (stamp.starts_by_itself and waits_for_operator):
+            yield from _restamp(cluster, mark, stamp)
+
+
+def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Command]:
+    if mark.stamp == stamp:
+        return
+    yield commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
+    if not mark.is_numbered and mark.resource in list_disabled(cluster):
+        yield commands.set_meta(mark.resource, ROLE, STOPPED_BY_SHUTDOWN)
+
+
+def _mark(cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]) -> Iterator[Command]:
+    """Mark these resources. An earlier mark keeps its nodes, unless its resource runs again."""
+    marks = {each.resource: each for each in cluster.shutdown.resources}
+    promotions = list_promoted(cluster)
+    # Services follow their VMs, so their places mean little while some VMs are shut down.
+    is_all_started = not list_disabled(cluster)
+    for each in enabled:
+        if each.id in cluster.shutdown.unreadable:
+            continue
+        mark = marks.get(each.id, ResourceMark(each.id))
+        mark = replace(mark, role=each.own_target_role, stamp=stamp, is_numbered=True)
+        if isinstance(each, VM):
+            mark = replace(mark, nodes=(each.node,) if each.node else mark.nodes)
+        elif each.id not in marks or (is_all_started and each.roles):
+            promoted = tuple(node for name, node in promotions if name == each.id)
+            mark = replace(mark, nodes=tuple(dict(each.roles)), promoted=promoted)
+        if mark != marks.get(each.id):
+            yield commands.set_meta(each.id, SHUTDOWN, mark.text)
+
+
+def list_disabled(cluster: Cluster) -> dict[str, ResourceMark]:
+    """Return the marks of the resources that the shutdown still keeps stopped."""
+    marks = cluster.shutdown.resources
+    return {m.resource: m for m in marks if m.has_set(_read_role(cluster, m.resource))}
+
+
+def list_stopped_on_purpose(cluster: Cluster) -> list[str]:
+    """Return the marked resources that somebody has disabled since the shutdown."""
+    disabled = list_disabled(cluster)
+    others = (m.resource for m in cluster.shutdown.resources if m.resource not in disabled)
+    return [name for name in others if is_stopped_role(_read_role(cluster, name))]
+
+
+def _read_role(cluster: Cluster, name: str) -> str | None:
+    found = cluster.vm(name) or cluster.resource(name)
+    return found.own_target_role if found else None
+
+
+def list_homes(cluster: Cluster) -> dict[str, str]:
+    """Return the node of each VM that ran before the shutdown, and is meant to run again."""
+    unwanted = list_stopped_on_purpose(cluster)
+    marks = (each for each in cluster.shutdown.resources if each.resource not in unwanted)
+    return {m.resource: m.nodes[0] for m in marks if m.nodes and cluster.vm(m.resource)}
+
+
+def note_start(boot_ids: Sequence[str], kept: Collection[str], cluster: Cluster) -> Write:
+    """Note in the marks that a start has begun. A later shutdown removes that note."""
+    edits: list[Command] = []
+    for mark in cluster.shutdown.resources:
+        is_noted = mark.stamp.is_resumed and mark.stamp.boot_id in boot_ids
+        if not is_noted and mark.resource not in kept:
+            stamp = replace(mark.stamp, is_resumed=True, boot_id=next(iter(boot_ids), ""))
+            edits += _restamp(cluster, mark, stamp)
+    return _join("note that the start has begun", edits)
+
+
+def leave_to_operator(names: Collection[str], cluster: Cluster) -> Write:
+    """Keep a later boot from starting these resources."""
+    edits: list[Command] = []
+    for mark in cluster.shutdown.resources:
+        if mark.resource in names:
+            edits += _restamp(cluster, mark, replace(mark.stamp, starts_by_itself=False))
+    return _join("leave the rest of the start to an operator", edits)
+
+
+def start_services(cluster: Cluster, kept: Collection[str] = ()) -> Write:
+    names = [name for name in list_disabled(cluster) if not cluster.vm(name) and name not in kept]
+    return _join("start storage and all other resources", _enable(cluster, names))
+
+
+def start_vms(names: Collection[str], cluster: Cluster) -> Write:
+    return _join(f"start {some_of([*names])}", _enable(cluster, names))
+
+
+def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
+    for mark in filter(None, map(list_disabled(cluster).get, names)):
+        yield commands.restore_meta(mark.resource, ROLE, mark.role)
+        service = cluster.resource(mark.resource)
+        if mark.nodes and not (service and is_cloned(cluster, service)):
+            yield commands.prefer_for_start(mark.resource, mark.nodes[0])
+
+
+def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
+    """Remove the marks and preferences of all resources except `kept`, and restore their roles."""
+    marks = [each for each in cluster.shutdown.resources if each.resource not in kept]
+    disabled = list_disabled(cluster)
+    edits = (
+        *_enable(cluster, (m.resource for m in marks if not m.nodes and m.resource in disabled)),
+        *(commands.delete_meta(each.resource, SHUTDOWN) for each in marks),
+        *(commands.end_start_preference(each.resource) for each in marks),
+    )
+    return _join("remove the marks of the shutdown", edits)
+
+
+def _join(purpose: str, edits: Iterable[Command]) -> Write:
+    return commands.together(purpose, (replace(each, purpose=purpose) for each in edits))

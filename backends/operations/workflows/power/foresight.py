@@ -1,0 +1,108 @@
+"""The obstacles that a shutdown will meet, and what one with a deadline does about them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from backends.analysis.pauses import stays_paused
+from backends.analysis.states import state_text
+from backends.model.cluster import Cluster
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.model.text import some_of, span_text
+from backends.operations.workflows.power import checks, edits
+from backends.operations.workflows.power.duration import Duration
+from backends.operations.workflows.power.guests import can_resume
+from backends.operations.workflows.power.obstacles import Survey
+from backends.operations.workflows.power.options import ShutdownOptions
+from backends.operations.workflows.power.reach import Kind, Obstacle
+from backends.operations.workflows.power.timetable import make_timetable
+
+_DLM_AGENTS = (":controld", ":Filesystem", ":lvmlockd", ":clvm", ":LVM-activate")
+"""Their stop may release a lockspace."""
+_THROUGH_LIBVIRT = "vmferry shuts the guests down through libvirt"
+_GOES_ON = "the shutdown goes on regardless"
+_HANDLING = {
+    Kind.NO_PACEMAKER: _THROUGH_LIBVIRT,
+    Kind.MAINTENANCE_MODE: _THROUGH_LIBVIRT,
+    Kind.NO_QUORUM: _THROUGH_LIBVIRT,
+    Kind.UNSTOPPABLE_VM: "vmferry uses libvirt instead",
+    Kind.GUEST_WITHOUT_RESOURCE: "vmferry shuts it down through libvirt",
+    Kind.SANLOCK: "vmferry leaves the lockspace first",
+    Kind.MIGRATION: "vmferry aborts that",
+    Kind.UPDATE: "the node is powered off regardless",
+}
+_BEYOND_HELP = (Kind.NO_LOGIN, Kind.SILENT_NODE, Kind.NOT_PERMITTED, Kind.TOO_LITTLE_TIME)
+
+
+def list_obstacles(cluster: Cluster, survey: Survey, options: ShutdownOptions) -> list[Obstacle]:
+    """Return the obstacles that can be told without the scheduler."""
+    vms = [vm.id for vm in cluster.vms if edits.why_unstoppable(cluster, vm)]
+    services = [each for each in edits.list_services(cluster) if each.roles]
+    staying = [*vms, *(each.id for each in services if checks.why_service_stays(each))]
+    may_release_dlm = any(each.agent.endswith(_DLM_AGENTS) for each in services)
+    found = (
+        # The cluster's maintenance mode is one obstacle, not one for each resource.
+        *checks.describe_active(cluster, () if cluster.maintenance else staying),
+        *survey.other_guests,
+        *survey.leases,
+        *(() if may_release_dlm else survey.lockspaces),
+        *checks.list_servers(survey, options),
+        *map(checks.describe_update, survey.updating),
+        *_list_handled(cluster, survey, options),
+    )
+    return [each for each in found if each.concerns(options.depth)]
+
+
+def _list_handled(cluster: Cluster, survey: Survey, options: ShutdownOptions) -> Iterator[Obstacle]:
+    """Yield what even a shutdown without a deadline gets past."""
+    if names := tuple(each.vm for each in cluster.migrations):
+        text = f"the migration of {some_of(names)} is running"
+        yield Obstacle(Kind.MIGRATION, text, names, handling="the shutdown waits for its end")
+    for vm in filter(stays_paused, cluster.vms):
+        if options.within_s is None and edits.why_unstoppable(cluster, vm):
+            continue  # It is left as it is.
+        handling = "it cannot shut down, so its power will be cut"
+        if can_resume(vm):
+            handling = "vmferry resumes it first, so that it can shut down"
+        yield Obstacle(Kind.PAUSED_GUEST, f"{vm.id} {state_text(vm)}", (vm.id,), vm.nodes, handling)
+    for node in survey.absent:
+        text = f"{node} does not answer"
+        if survey.nodes:
+            yield Obstacle(Kind.ABSENT_NODE, text, nodes=(node,), handling="it is left out")
+        else:
+            yield Obstacle(Kind.SILENT_NODE, text, nodes=(node,))
+
+
+def list_blocked(
+    cluster: Cluster, actions: Sequence[Action], known: Iterable[Obstacle]
+) -> list[Obstacle]:
+    """Return the stops that the scheduler cannot carry out, except those that are known."""
+    kinds = (Kind.UNSTOPPABLE_VM, Kind.UNSTOPPABLE_RESOURCE)
+    named = {name for each in known if each.kind in kinds for name in each.names}
+    blocked = {e.primitive for e in actions if e.kind is ActionKind.STOP and e.is_blocked} - named
+    vms = set(filter(cluster.vm, blocked))
+    why = "it waits for something that does not stop"
+    return [
+        Obstacle(kind, f"{some_of(names)} cannot be stopped ({why})", tuple(names))
+        for kind, names in zip(kinds, (sorted(vms), sorted(blocked - vms)), strict=True)
+        if names
+    ]
+
+
+def judge_time(duration: Duration, within_s: float | None) -> Iterator[Obstacle]:
+    if within_s is not None and not duration.fits(within_s):
+        yield Obstacle(
+            Kind.TOO_LITTLE_TIME,
+            f"the guests may need {span_text(duration.guests_s)}, but would be forced off after "
+            f"{span_text(make_timetable(within_s).force_s)}",
+        )
+
+
+def apply_deadline(obstacles: Iterable[Obstacle], options: ShutdownOptions) -> Iterator[Obstacle]:
+    """Yield each obstacle with what the deadline, if there is one, does about it."""
+    for each in obstacles:
+        if options.within_s is None or each.kind in _BEYOND_HELP:
+            yield each
+        else:
+            yield replace(each, handling=_HANDLING.get(each.kind) or each.handling or _GOES_ON)

@@ -1,0 +1,45 @@
+"""Reverts the temporary settings of operations that a power cut has ended."""
+
+from __future__ import annotations
+
+from backends.analysis.constraints import clearing_own
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.checks.hold_release import list_held
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.power.edits import list_disabled
+
+
+async def revert_leftovers(run: Run) -> None:
+    """Revert them while their resources are still disabled. A hold would keep its VM down, and the
+    constraint of a move would start it on another node."""
+    await run.backend.with_domains()  # It also waits until the heartbeats have been read.
+    records = _list_leftovers(run.cluster)
+    if not records:
+        return
+    run = replace(run, adopted=frozenset(each.key for each in records))
+    try:
+        await run.change(_list_edits, Stage.CLEARING, taken_back=_list_leftovers)
+    except Refused as error:
+        text = f"the settings of an interrupted operation remain ({error.what})"
+        run.say(Stage.CLEARING, text, is_note=True)
+
+
+def _list_leftovers(cluster: Cluster) -> list[Record]:
+    stopped = list_disabled(cluster).keys() - {vm.id for vm in cluster.vms if vm.nodes}
+    abandoned = (each for each in cluster.records if each.is_abandoned and not each.unreadable)
+    return [each for each in abandoned if each.resource in stopped]
+
+
+def _list_edits(cluster: Cluster) -> list[Command]:
+    """Return the ends of guards and constraints, which do not go with their records."""
+    records = _list_leftovers(cluster)
+    edits = [hold.end for hold in list_held(r for r in records if r.cause == r.resource)]
+    for record in records:
+        if record.prefers and (vm := cluster.vm(record.resource)):
+            edits += clearing_own(vm, record.prefers, ())
+    return edits

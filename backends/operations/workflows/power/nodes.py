@@ -1,0 +1,173 @@
+"""Stops and starts the cluster services on all nodes, and powers the nodes off.
+
+Corosync runs everywhere for as long as Pacemaker runs anywhere. So no Pacemaker loses quorum, and
+none fences a node that it has not seen. For the same reason, Pacemaker does not start at the next
+boot, where the first nodes would fence the last.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
+
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.cluster import Cluster, NodeKind
+from backends.model.errors import CommandFailed, TimedOut, Unreachable, VmferryError, join_errors
+from backends.model.plan import Command
+from backends.model.shutdown import NodeMark
+from backends.model.text import some_of
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.reboot.boot_id import boot_id, boot_ids
+
+Round = list[Command]
+"""Commands that are sent at the same time."""
+_UNITS_WITHIN_S = 600.0
+_OFF_WITHIN_S = 120.0
+"""Short, because the last node waits for the others, perhaps on battery."""
+_ASK_EVERY_S = 2.0
+
+
+def list_members(cluster: Cluster) -> list[str]:
+    return [node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER]
+
+
+def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
+    members = list_members(cluster)
+    marks = [each for each in nodes if each.node in members and each.was_enabled]
+    if {*members} <= {each.node for each in nodes}:
+        return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
+    # The missing node may start Pacemaker at boot. With these votes, it would fence a late node.
+    # Each unit has its own command, because systemctl disables none if it fails for one.
+    return [
+        commands.systemctl(each.node, "disable", unit)
+        for each in marks
+        for unit in _list_enabled(each)
+    ]
+
+
+def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
+    members = [each for each in nodes if each.node in list_members(cluster)]
+    return [
+        [commands.systemctl(each.node, "stop", "pacemaker") for each in members],
+        [commands.systemctl(each.node, "stop", *_list_corosync(each)) for each in members],
+    ]
+
+
+def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
+    marks, members = {each.node: each for each in cluster.shutdown.nodes}, list_members(cluster)
+    nodes = [marks.get(name, NodeMark(name)) for name in names]
+    remote = (e.node for e in nodes if "pacemaker_remote" in dict(e.units))
+    return [
+        [commands.systemctl(name, "start", "pacemaker_remote") for name in remote],
+        [
+            commands.systemctl(e.node, "start", *_list_corosync(e))
+            for e in nodes
+            if e.node in members
+        ],
+        [commands.systemctl(name, "start", "pacemaker") for name in names if name in members],
+    ]
+
+
+def plan_enabling(cluster: Cluster, names: Collection[str]) -> Round:
+    marks = (each for each in cluster.shutdown.nodes if each.node in names and each.was_enabled)
+    return [commands.systemctl(each.node, "enable", *_list_enabled(each)) for each in marks]
+
+
+def _list_enabled(mark: NodeMark) -> list[str]:
+    units = ("pacemaker", *_list_corosync(mark))
+    return [unit for unit in units if (unit, "enabled") in mark.units]
+
+
+def _list_corosync(mark: NodeMark) -> list[str]:
+    return ["corosync", *(unit for unit, _ in mark.units if unit == "corosync-qdevice")]
+
+
+async def send_rounds(run: Run, rounds: Sequence[Round]) -> None:
+    """Send each round once the previous one has succeeded on all nodes. Raises `VmferryError`."""
+    for each in rounds:
+        results = await asyncio.gather(*(_send_until_answered(run, one) for one in each))
+        if errors := [error for error in results if error is not None]:
+            raise join_errors(errors)
+
+
+async def try_round(run: Run, due: Round) -> list[str]:
+    """Send commands that no later step needs. Report each failure, and return the failed nodes."""
+    errors = await asyncio.gather(*(_send_until_answered(run, each) for each in due))
+    for error in filter(None, errors):
+        run.say(Stage.CHANGING, f"continuing after an error ({error.text})")
+    failed = (each.node for each, error in zip(due, errors, strict=True) if error and each.node)
+    return list(dict.fromkeys(failed))
+
+
+async def _send_until_answered(run: Run, command: Command) -> VmferryError | None:
+    """Repeat a `systemctl` without an answer. It then waits for the job that is running."""
+    end = time.monotonic() + run.backend.limit_s(_UNITS_WITHIN_S)
+    while True:
+        try:
+            await run.on_node(command, Stage.CHANGING)
+        except (TimedOut, Unreachable) as error:
+            await asyncio.sleep(_ASK_EVERY_S)
+            if time.monotonic() > end or await boot_id(run.backend, command.node or "") is None:
+                return error
+        except VmferryError as error:
+            return error
+        else:
+            return None
+
+
+async def order_nodes(backend: Backend, names: Sequence[str]) -> tuple[list[list[str]], str | None]:
+    """Return the groups in which the nodes are powered off, and the node that vmferry runs on.
+    That node goes last, after the one through which vmferry may be reaching the others."""
+    nodes = {found: name for name, found in (await boot_ids(backend, names)).items() if found}
+    entry = nodes.get(await backend.entry_boot_id() or "")
+    own = nodes.get(backend.own_boot_id() or "")
+    return group_nodes(names, entry, own), own
+
+
+def group_nodes(names: Sequence[str], entry: str | None, own: str | None) -> list[list[str]]:
+    last = [*dict.fromkeys(filter(None, (entry, own)))]
+    return [[name for name in names if name not in last], *([name] for name in last)]
+
+
+async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -> str | None:
+    """Power the node off, and return what went wrong. `waits`: until it no longer answers."""
+    is_accepted = False
+
+    async def send() -> None:
+        nonlocal is_accepted
+        with suppress(Unreachable, TimedOut):  # the connection may end with the node
+            await run.on_node(commands.power_off_node(node, words), Stage.CHANGING)
+            is_accepted = True
+
+    async def find_missing() -> list[str]:
+        if await boot_id(run.backend, node) is None:
+            return []
+        if not is_accepted:
+            with suppress(CommandFailed):  # the first command may have arrived after all
+                await send()
+        return [f"{node} to power off"]
+
+    try:
+        await send()
+        if waits and await wait_for(run, find_missing, run.backend.limit_s(_OFF_WITHIN_S)):
+            return f"{node} still answers after the command to power off"
+    except VmferryError as error:
+        return error.text
+    return None
+
+
+async def wait_for(
+    run: Run, find_missing: Callable[[], Awaitable[list[str]]], within_s: float
+) -> list[str]:
+    """Wait until nothing is missing, even while Pacemaker is stopped. Return what still is."""
+    end = time.monotonic() + within_s
+    reported: list[str] = []
+    while (missing := await find_missing()) and time.monotonic() < end:
+        if missing != reported:
+            run.say(Stage.FOLLOWING, f"waiting for {some_of(reported := missing)}", gives_up_at=end)
+        await asyncio.sleep(_ASK_EVERY_S)
+    return missing

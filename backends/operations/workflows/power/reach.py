@@ -1,0 +1,114 @@
+"""What can be in the way of a shutdown, and how far it then gets. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import IntEnum, StrEnum, auto
+
+from msgspec import Struct
+
+from backends.operations.workflows.power.options import Depth
+
+
+class EarlyEnd(IntEnum):
+    """The points at which a shutdown without a deadline can end, in their order."""
+
+    REFUSED = auto()
+    AMONG_GUESTS = auto()
+    AFTER_GUESTS = auto()
+    AMONG_STORAGE = auto()
+    AFTER_STORAGE = auto()
+    AFTER_PACEMAKER = auto()
+
+    @property
+    def reached(self) -> Depth | None:
+        """The last step that is complete by then."""
+        return _REACHED.get(self)
+
+    @property
+    def text(self) -> str:
+        """The words for it, in the plan and in the last line alike."""
+        return _TEXTS[self]
+
+
+_REACHED = {
+    EarlyEnd.AFTER_GUESTS: Depth.GUESTS,
+    EarlyEnd.AMONG_STORAGE: Depth.GUESTS,
+    EarlyEnd.AFTER_STORAGE: Depth.STORAGE,
+    EarlyEnd.AFTER_PACEMAKER: Depth.PACEMAKER,
+}
+_TEXTS = {
+    EarlyEnd.REFUSED: "before the guests",
+    EarlyEnd.AMONG_GUESTS: "before the storage",
+    EarlyEnd.AFTER_GUESTS: "after the guests",
+    EarlyEnd.AMONG_STORAGE: "part-way through the storage",
+    EarlyEnd.AFTER_STORAGE: "after the storage",
+    EarlyEnd.AFTER_PACEMAKER: "after Pacemaker",
+}
+
+
+class Kind(StrEnum):
+    """The kinds of obstacles. The values are part of the JSON."""
+
+    UNREADABLE_MARKS = "unreadable-marks"
+    NO_PACEMAKER = "no-pacemaker"
+    MAINTENANCE_MODE = "maintenance-mode"
+    NO_QUORUM = "no-quorum"
+    HARMFUL_STOP = "harmful-stop"
+    NOT_PERMITTED = "not-permitted"
+    STATE_LOSS = "state-loss"
+    NOT_CHECKED = "not-checked"
+    NO_LOGIN = "no-login"
+    SILENT_NODE = "silent-node"
+    UNKNOWN_GUESTS = "unknown-guests"
+    UNSTOPPABLE_VM = "unstoppable-vm"
+    GUEST_WITHOUT_RESOURCE = "guest-without-resource"
+    SANLOCK = "sanlock"
+    UNSTOPPABLE_RESOURCE = "unstoppable-resource"
+    DLM = "dlm"
+    STORAGE_SERVER = "storage-server"
+    UPDATE = "update"
+    MIGRATION = "migration"
+    PAUSED_GUEST = "paused-guest"
+    ABSENT_NODE = "absent-node"
+    TOO_LITTLE_TIME = "too-little-time"
+
+
+class Obstacle(Struct, frozen=True):
+    kind: Kind
+    text: str
+    names: tuple[str, ...] = ()
+    """The resources or domains that it is about."""
+    nodes: tuple[str, ...] = ()
+    handling: str | None = None
+    """What the shutdown does about it. `None`: it makes the shutdown fail."""
+
+    def __str__(self) -> str:
+        return self.text
+
+    @property
+    def end(self) -> EarlyEnd:
+        """Where it ends a shutdown that does not handle it."""
+        return _ENDS.get(self.kind, EarlyEnd.REFUSED)
+
+    def concerns(self, depth: Depth) -> bool:
+        """Return whether a shutdown of this depth comes to it."""
+        return self.end.reached is None or self.end.reached < depth
+
+
+_ENDS = {
+    Kind.NO_LOGIN: EarlyEnd.AMONG_GUESTS,
+    Kind.SILENT_NODE: EarlyEnd.AMONG_GUESTS,
+    Kind.UNKNOWN_GUESTS: EarlyEnd.AMONG_GUESTS,
+    Kind.UNSTOPPABLE_VM: EarlyEnd.AMONG_GUESTS,
+    Kind.GUEST_WITHOUT_RESOURCE: EarlyEnd.AMONG_GUESTS,
+    Kind.SANLOCK: EarlyEnd.AFTER_GUESTS,
+    Kind.UNSTOPPABLE_RESOURCE: EarlyEnd.AMONG_STORAGE,
+    Kind.DLM: EarlyEnd.AMONG_STORAGE,
+    Kind.STORAGE_SERVER: EarlyEnd.AMONG_STORAGE,
+    Kind.UPDATE: EarlyEnd.AFTER_PACEMAKER,
+}
+
+
+def find_early_end(obstacles: Iterable[Obstacle]) -> EarlyEnd | None:
+    return min((each.end for each in obstacles if each.handling is None), default=None)

@@ -1,0 +1,126 @@
+"""What the start of a cluster waits for, and in which order its VMs start. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.resources import Resource
+from backends.model.shutdown import ResourceMark
+from backends.model.text import some_of
+from backends.operations.workflows.power.edits import is_cloned, list_homes, list_stopped_on_purpose
+from backends.operations.workflows.power.nodes import list_members
+from backends.operations.workflows.reboot.rejoin import has_libvirt, list_promoted
+from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
+from backends.pacemaker.cib.locations import members_of
+from backends.pacemaker.xml import parse
+
+Needs = Mapping[str, Mapping[str, bool]]
+"""For each resource, all that it is ordered after or colocated with, directly or not, and whether
+that has to be promoted."""
+
+
+def read_needs(cib: bytes) -> Needs:
+    root = parse(cib, "cibadmin")
+    found = read_dependencies(root, members_of(root))
+    names = {*found.orders, *found.colocations}
+    both = {n: {**found.orders.get(n, {}), **found.colocations.get(n, {})} for n in names}
+    return {name: Dependencies(both).ordered_after(name) for name in names}
+
+
+def plan_batches(vms: Collection[str], needs: Needs, size: int) -> list[list[str]]:
+    """Split the VMs so that none comes before what it needs. Those that need each other stay
+    together, even if they are more than `size`."""
+    closures = {vm: {vm, *needs.get(vm, ())}.intersection(vms) for vm in vms}
+    batches: list[list[str]] = []
+    planned: set[str] = set()
+    for vm in sorted(vms, key=lambda each: len(closures[each])):
+        if new := sorted(closures[vm] - planned):
+            if not batches or len(batches[-1]) + len(new) > size:
+                batches.append([])
+            batches[-1] += new
+            planned.update(new)
+    return batches
+
+
+def list_expected_nodes(cluster: Cluster) -> list[str]:
+    """Return the nodes that were in use, and those that a new quorum would fence if absent."""
+    names = {each.node for each in cluster.shutdown.nodes}
+    names.update(*(each.nodes for each in cluster.shutdown.resources))
+    if cluster.stale_pacemaker() or not cluster.quorum:
+        names.update(list_members(cluster))
+    return [n.name for n in cluster.nodes if n.name in names and n.kind is not NodeKind.GUEST]
+
+
+def list_outside(cluster: Cluster, names: Collection[str]) -> list[str]:
+    """Return those of these nodes that are not known to stay in the cluster."""
+    is_silent = cluster.stale_pacemaker() is not None
+    asked = (each for each in cluster.nodes if each.name in names)
+    return [each.name for each in asked if is_silent or each.state in LOST or each.shutting_down]
+
+
+def has_quorum(cluster: Cluster) -> bool:
+    """Return whether Pacemaker runs, and may start resources."""
+    if cluster.stale_pacemaker() or cluster.dc is None:
+        return False
+    return bool(cluster.quorum) or cluster.no_quorum_policy == "ignore"
+
+
+def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:
+    if outside := list_outside(cluster, {*names} & {*list_members(cluster)}):
+        return [f"Pacemaker on {some_of(outside)}"]
+    if not has_quorum(cluster):
+        return ["quorum"]
+    return [f"the fencing of {node.name}" for node in cluster.nodes if node.unclean]
+
+
+def _list_awaited(
+    cluster: Cluster, needs: Needs, without: Collection[str]
+) -> Iterator[tuple[ResourceMark, Resource]]:
+    """Yield the resources that start before the VMs. One that needs a VM, or shares its group,
+    starts with that VM instead."""
+    groups = filter(None, (vm.group for vm in cluster.vms))
+    skipped = {*without, *groups, *list_stopped_on_purpose(cluster)}
+    for mark in cluster.shutdown.resources:
+        each = cluster.resource(mark.resource)
+        if each is None or not each.managed or skipped & {each.id, each.parent}:
+            continue
+        if not any(map(cluster.vm, needs.get(each.id, ()))):
+            yield mark, each
+
+
+def list_inactive_services(cluster: Cluster, needs: Needs, without: Collection[str]) -> list[str]:
+    """Return the resources that should have started before the VMs, and run on no node."""
+    awaited = _list_awaited(cluster, needs, without)
+    return [each.id for mark, each in awaited if mark.nodes and not each.roles]
+
+
+def find_missing_services(
+    cluster: Cluster, needs: Needs, without: Collection[str]
+) -> Iterator[str]:
+    """Yield what ran before the shutdown, and does not run yet."""
+    hosts = {node.name for node in cluster.nodes if node.can_host and node.name not in without}
+    promotions = [name for name, _ in list_promoted(cluster)]
+    for mark, each in _list_awaited(cluster, needs, without):
+        wanted, active = hosts.intersection(mark.nodes), dict(each.roles)
+        if len(active) < len(wanted) and is_cloned(cluster, each):
+            yield from (f"{each.id} on {node}" for node in sorted(wanted - {*active}))
+        elif wanted and (not active or each.failed or each.id in cluster.busy_resources):
+            yield each.id
+        elif promotions.count(each.id) < len(hosts.intersection(mark.promoted)):
+            yield f"the promotion of {each.id}"
+    homes = hosts.intersection(list_homes(cluster).values())
+    yield from (
+        f"libvirt on {n.name}" for n in cluster.nodes if n.name in homes and not has_libvirt(n)
+    )
+
+
+def can_be_examined(cluster: Cluster, needs: Needs, vm: str, home: str) -> bool:
+    """Return whether the VM's disks should be usable on its node by now. They need not be if
+    Pacemaker has yet to start or promote a resource there."""
+    node, promoted = cluster.node(home), list_promoted(cluster)
+    return (node is not None and node.can_host) and all(
+        (name, home) in promoted if is_promoted else home in dict(service.roles)
+        for name, is_promoted in needs.get(vm, {}).items()
+        if (service := cluster.resource(name)) is not None
+    )

@@ -1,0 +1,148 @@
+"""The first part of a start: wait for the nodes, and bring them back into the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Sequence
+
+from backends.backend import Backend
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.model.text import all_of, some_of, span_text
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.power import at_boot, nodes, readiness
+from backends.operations.workflows.reboot.boot_id import boot_ids
+
+FindMissing = Callable[[], Awaitable[list[str]]]
+
+
+class NodeStart:
+    """Starts Pacemaker on the nodes. `require_current` raises once a newer shutdown has begun."""
+
+    def __init__(
+        self, run: Run, names: Sequence[str], wait_s: float, require_current: Callable[[], None]
+    ) -> None:
+        self._run = run
+        self._wait_s = wait_s
+        self._require_current = require_current
+        self.names = [*names]
+        """The nodes that take part."""
+        self.left_out: list[str] = []
+
+    async def start_all(self) -> None:
+        """Start Pacemaker once all nodes answer. Raises `VmferryError` if one does not join."""
+        await self.require(self._find_silent)
+        await self._read_newest_cib()
+        for each in nodes.plan_start(self._run.cluster, self._list_outside()):
+            self._require_current()
+            await nodes.send_rounds(self._run, [each])
+        await self.require(self._find_missing_members)
+
+    async def start_available(self) -> None:
+        """Start Pacemaker on the nodes that return in time. Raises `WorkflowFailed` unless they
+        get quorum, and have fenced the others."""
+        run = self._run
+        await self.wait_for(self._find_awaited)
+        answers = await boot_ids(run.backend, self.names)
+        await self._read_newest_cib()
+        silent = [name for name in self._list_outside() if answers[name] is None]
+        if at_boot.are_too_few(run.cluster, silent):
+            what = f"too few nodes answer for quorum without {all_of(silent)}"
+            raise WorkflowFailed(what, fix="check the power and the network there")
+        self._leave_out(silent, "no answer")
+        barred = [n for n in self._list_outside() if not at_boot.may_join(run.cluster, n, answers)]
+        self.names = [name for name in self.names if name not in barred]
+        for each in nodes.plan_start(run.cluster, self._list_outside()):
+            self._require_current()
+            due = [command for command in each if command.node in self.names]
+            self._leave_out(await nodes.try_round(run, due), "the cluster services do not start")
+        await self.wait_for(self._find_missing_members)
+        if missing := readiness.find_missing_members(run.cluster, ()):
+            raise WorkflowFailed(self._describe_timeout(missing), fix="see `vmferry status`")
+        members = nodes.list_members(run.cluster)  # a remote node joins with its resource
+        self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
+        # Where Pacemaker is enabled, it has started without vmferry.
+        self.names += barred
+        outside = readiness.list_outside(run.cluster, barred)
+        self._leave_out(outside, "it was not the shutdown that stopped Pacemaker there")
+
+    def admit_latecomers(self) -> list[str]:
+        """Let the nodes take part that were left out but have joined since, and return them."""
+        outside = readiness.list_outside(self._run.cluster, self.left_out)
+        late = [name for name in self.left_out if name not in outside]
+        self.names += late
+        self.left_out = outside
+        return late
+
+    async def wait_for(self, find_missing: FindMissing) -> list[str]:
+        """Wait until nothing is missing, and return what still is when the time is up."""
+
+        async def find() -> list[str]:
+            self._require_current()
+            return await find_missing()
+
+        return await nodes.wait_for(self._run, find, self._wait_s)
+
+    async def require(self, find_missing: FindMissing) -> None:
+        if missing := await self.wait_for(find_missing):
+            fix = "bring that up, or name the node or resource with --without"
+            raise WorkflowFailed(self._describe_timeout(missing), fix=fix)
+
+    def _describe_timeout(self, missing: Sequence[str]) -> str:
+        return f"timed out after {span_text(self._wait_s)} waiting for {some_of(missing)}"
+
+    async def _read_newest_cib(self) -> None:
+        """Look again, since a node that was late may have a newer CIB than the plan has seen."""
+        await self._run.backend.refresh_saved()
+        await require_no_missed_shutdown(self._run.backend)
+        self._require_current()
+
+    def _leave_out(self, names: Sequence[str], why: str) -> None:
+        if names:
+            self.names = [name for name in self.names if name not in names]
+            self.left_out += names
+            text = f"going on without {all_of(names)} ({why})"
+            self._run.say(Stage.FOLLOWING, text, is_note=True)
+
+    def _list_outside(self) -> list[str]:
+        return readiness.list_outside(self._run.cluster, self.names)
+
+    async def _find_silent(self) -> list[str]:
+        answers = await boot_ids(self._run.backend, self._list_outside())
+        return [name for name, answer in answers.items() if answer is None]
+
+    async def _find_awaited(self) -> list[str]:
+        return [] if at_boot.is_past_waiting(self._run.cluster) else await self._find_silent()
+
+    async def _find_missing_members(self) -> list[str]:
+        return readiness.find_missing_members(self._run.cluster, self.names)
+
+
+def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
+    """Remove the marks of nodes that have rejoined. One with guests stays until those have had
+    their turn, but no longer lets a boot start Pacemaker."""
+    due = []
+    for mark in filter(None, map(cluster.shutdown.node, names)):
+        if not mark.guests:
+            due.append(commands.unmark_for_shutdown(mark.node))
+        elif not mark.stamp.is_resumed:
+            resumed = replace(mark, stamp=replace(mark.stamp, is_resumed=True))
+            due.append(commands.mark_for_shutdown(resumed))
+    return due
+
+
+def unmark(names: Collection[str], cluster: Cluster) -> list[Command]:
+    return [commands.unmark_for_shutdown(name) for name in names if cluster.shutdown.node(name)]
+
+
+async def require_no_missed_shutdown(backend: Backend) -> None:
+    """Raise `Refused` if the nodes that were shut down would stop guests by rejoining."""
+    if node := await backend.find_missed_shutdown():
+        raise Refused(
+            f"VMs run on a node that has missed the shutdown, and the newer CIB of {node} would "
+            "stop them as soon as Pacemaker starts there",
+            fix="run `vmferry shutdown-cluster` when the VMs may stop",
+        )

@@ -1,0 +1,110 @@
+"""Prove that a node was rebooted: by a new boot id, not by its state in the cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Collection
+
+from backends.aio.limits import stretch
+from backends.backend import Backend
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.failures import cite
+from backends.model.findings import Probe, ProbeResult
+from backends.model.text import span_text
+from backends.model.update import is_update_process
+from backends.operations.checks.census import PROCESSES
+from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.workflows.evacuation.fates import describe_leftovers, on_node
+from backends.operations.workflows.reboot.readiness import let_pass
+
+BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
+GOES_DOWN_WITHIN_S = 300.0
+"""A node that still has its old boot id after this long is not being rebooted."""
+BOOTS_WITHIN_S = 1800.0
+"""Servers with much memory need many minutes."""
+_ASK_EVERY_S = 2.0
+_REPORT_EVERY_S = 60.0
+_GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
+
+
+async def boot_id(backend: Backend, node: str) -> str | None:
+    """What the kernel of the node draws at each boot; `None` if the node does not answer."""
+    facts = await backend.collect(node, [BOOT_ID])
+    output = facts.outputs.get(BOOT_ID.name, ProbeResult())
+    return output.stdout.strip() or None if output.ok else None
+
+
+async def require_boot_id(backend: Backend, node: str) -> str:
+    """Return the node's boot id. Raises `WorkflowFailed` with the reason if it cannot be read."""
+    facts = await backend.collect(node, [BOOT_ID])
+    output = facts.outputs.get(BOOT_ID.name, ProbeResult())
+    if output.ok and output.stdout.strip():
+        return output.stdout.strip()
+    why = cite(facts.error or output.said) or "no answer in time"
+    raise WorkflowFailed(
+        f"the boot id of {node} cannot be read ({why}), so a reboot could not be proven"
+    )
+
+
+async def boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | None]:
+    """Read the boot ids of these nodes at the same time."""
+    found = await asyncio.gather(*(boot_id(backend, node) for node in nodes))
+    return dict(zip(nodes, found, strict=True))
+
+
+async def require_empty(backend: Backend, node: str) -> None:
+    """Raises `Refused` if a guest runs on the node, also one that Pacemaker does not know, if an
+    update is running there, or if that cannot be found out."""
+    here = [vm.id for vm in on_node(backend.cluster, node)]
+    if not here:
+        facts = await backend.collect(node, [PROCESSES])
+        output = facts.outputs.get(PROCESSES.name, ProbeResult())
+        if not output.ok or not output.lines:
+            why = cite(facts.error or output.said) or "no answer in time"
+            raise Refused(
+                f"not known whether a guest runs on {node}: its processes could not be listed"
+                f" ({why})"
+            )
+        if any(map(is_update_process, output.lines)):
+            raise Refused(f"an update is still running on {node}", fix="wait until it has ended")
+        here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
+    if here:
+        raise Refused(f"still running on {node}: {', '.join(here)}")
+    if leftovers := "; ".join(describe_leftovers(backend.cluster, node)):
+        raise Refused(leftovers)
+
+
+async def wait_for_new_boot(
+    backend: Backend,
+    node: str,
+    before: str,
+    report: ProgressCallback,
+    *,
+    goes_down_within_s: float | None = None,
+) -> None:
+    """Wait until the node answers with another boot id than `before`. Raises `WorkflowFailed`."""
+    began = backend.cluster.taken_at
+    limit_s = stretch(GOES_DOWN_WITHIN_S) if goes_down_within_s is None else goes_down_within_s
+    report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
+    reported_s = 0.0
+    while (now := await boot_id(backend, node)) in (None, before):
+        passed_s = backend.cluster.taken_at - began
+        if now == before and passed_s > limit_s:
+            raise WorkflowFailed(
+                f"{node} was not rebooted: {span_text(passed_s)} later it still has the boot id "
+                f"{before}",
+                fix=f"reboot {node} by hand, or find out why the command does nothing",
+            )
+        if passed_s > stretch(BOOTS_WITHIN_S):
+            raise WorkflowFailed(
+                f"{node} has not come back {span_text(passed_s)} after its reboot",
+                fix=f"look at the console of {node}",
+            )
+        if passed_s - reported_s >= _REPORT_EVERY_S:
+            reported_s = passed_s
+            state = "has not gone down" if now else "is not back"
+            limit = span_text(limit_s if now else stretch(BOOTS_WITHIN_S))
+            text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
+            report(Progress("", Stage.PROVING, text))
+        await let_pass(backend, _ASK_EVERY_S)

@@ -1,0 +1,179 @@
+"""What the journal entry of a rolling reboot says: how far it has come, and what is left to do."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from enum import StrEnum
+from pathlib import Path
+
+from backends.analysis.states import node_state_text
+from backends.journal.format import read
+from backends.journal.intents import RebootIntent
+from backends.journal.store import Journal, JournalEntry, Note, recognizes
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused
+from backends.model.reboot import RollingReboot
+from backends.model.replace import replace
+from backends.model.text import all_of, some_of
+from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.reboot.schedule import away_from
+
+GO_ON = "vmferry rolling-reboot --continue"
+GIVE_UP = "vmferry rolling-reboot --end"
+AFTER_FAILED_UPDATE = (
+    f"`{GO_ON}` runs the update again (with --skip-update it does not), `{GIVE_UP}` gives up"
+)
+
+
+class Mark(StrEnum):
+    """What the notes of the journal entry say of a node."""
+
+    BEGUN = "turn begun"
+    """Its `places` are those of all VMs, to which they return at the end of the turn."""
+    PROMOTED = "promoted"
+    """Its `places` are the instances of clones that were promoted when the turn began."""
+    UPDATING = "updating"
+    UPDATE_FAILED = "update failed"
+    UPDATED = "updated"
+    UPDATE_SKIPPED = "update skipped"
+    REBOOTING = "rebooting"
+    """It has the `boot_id` before the reboot."""
+    REBOOTED = "rebooted"
+    OUTDATED = "still outdated"
+    """Its text says which kernel runs after the reboot, and which is installed."""
+    PAUSED = "paused"
+    """It has the `pause`."""
+    DONE = "turn done"
+    ACCEPTED = "accepted"
+    """Of no node: what the operator has accepted since the beginning."""
+
+
+def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, RebootIntent] | None:
+    """The rolling reboot that this operator has begun on this cluster, if it has not ended."""
+    for path, intent in journal.unfinished(cluster):
+        if isinstance(intent, RebootIntent) and (
+            recognizes(intent, cluster) or is_marked(cluster, intent)
+        ):
+            return path, intent
+    return None
+
+
+def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
+    """Whether a node still has the mark of this rolling reboot."""
+    return any(node.rolling_reboot == intent.reboot.mark for node in cluster.nodes)
+
+
+def list_off(cluster: Cluster, reboot: RollingReboot, noted: Sequence[Note]) -> tuple[str, ...]:
+    """Return the VMs that the current turn has shut down, and that nobody has started since."""
+    done = {note.node for note in noted if note.stage == Mark.DONE}
+    turns = (note for note in noted if note.stage == Mark.BEGUN and note.node not in done)
+    own = {vm for note in turns for vm, home in note.places if home == note.node}
+    vms = (cluster.vm(name) for name in reboot.shut_down if name in own)
+    return tuple(vm.id for vm in vms if vm is not None and vm.node is None and vm.is_disabled)
+
+
+def read_notes(path: Path) -> tuple[Note, ...]:
+    """Read the notes of an entry without locking it. Raises `OSError`."""
+    return tuple(each for each in read(path.read_bytes()).entries if isinstance(each, Note))
+
+
+def is_running(journal: Journal, cluster: Cluster) -> bool:
+    """Return whether any vmferry of this operator is carrying out a rolling reboot."""
+    return any(isinstance(each, RebootIntent) for each in journal.running(cluster))
+
+
+def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
+    """Return the VMs that are off because this operator's rolling reboot has paused or stopped."""
+    with suppress(OSError):  # it has just ended
+        if (found := unfinished_reboot(journal, cluster)) and not is_running(journal, cluster):
+            return list_off(cluster, found[1].reboot, read_notes(found[0]))
+    return ()
+
+
+def name_with_verb(names: Sequence[str]) -> str:
+    """Return `mail is`, or `mail and web1 are`."""
+    return f"{all_of(names)} {'are' if names[1:] else 'is'}"
+
+
+def standing(cluster: Cluster, entry: JournalEntry) -> str:
+    """Say which guests are off, and how far the rolling reboot has come."""
+    off = list_off(cluster, reboot_of(entry), entry.notes)
+    nodes = describe_nodes(cluster, entry)
+    return f"{name_with_verb(off)} OFF; {nodes}" if off else nodes
+
+
+def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
+    """Describe the node whose turn it is, and name those before and after it."""
+    reboot = reboot_of(entry)
+    done = [node for node in reboot.nodes if notes(entry, Mark.DONE, node)]
+    begun = [n for n in reboot.nodes if n not in done and notes(entry, Mark.BEGUN, n)]
+    waiting = [node for node in reboot.nodes if node not in (*done, *begun)]
+    parts = []
+    for name in begun:
+        if cluster.stale_pacemaker() is not None:
+            parts.append(f"the state of {name} is not known")
+            continue
+        known = cluster.node(name)
+        state = node_state_text(known.state) if known is not None else "gone"
+        here = some_of([vm.id for vm in on_node(cluster, name)])
+        parts.append(f"{name} is {state}{here and f', with {here} on it'}")
+        if find_update_mark(entry.notes, name) is Mark.UPDATING:
+            parts.append("its update may still be running")
+    if done:
+        parts.append(f"{name_with_verb(done)} done")
+    if waiting:
+        parts.append(f"{name_with_verb(waiting)} not rebooted")
+    return "; ".join(parts)
+
+
+def result_text(cluster: Cluster, entry: JournalEntry) -> str:
+    """What is said when all turns are over."""
+    nodes = reboot_of(entry).nodes
+    begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
+    away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
+    vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
+    old = "".join(f"; {note.text}" for node in nodes for note in notes(entry, Mark.OUTDATED, node))
+    if skipped := [node for node in nodes if notes(entry, Mark.UPDATE_SKIPPED, node)]:
+        old += f"; the update of {all_of(skipped)} was skipped"
+    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}{old}"
+
+
+def reboot_of(entry: JournalEntry) -> RollingReboot:
+    if not isinstance(intent := entry.intent, RebootIntent):
+        raise Refused(f"{entry.path} does not say what is to be rebooted")
+    for note in reversed(entry.notes):
+        if note.update is not None:
+            return replace(intent.reboot, update=note.update)
+    return intent.reboot
+
+
+def find_update_mark(noted: Sequence[Note], node: str) -> Mark | None:
+    """Return how far the update of a node has come; `None` if it was never started."""
+    marks = (Mark.UPDATING, Mark.UPDATE_FAILED, Mark.UPDATED, Mark.UPDATE_SKIPPED)
+    for note in reversed(noted):
+        if note.node == node and note.stage in marks:
+            return Mark(note.stage)
+    return None
+
+
+def is_update_due(entry: JournalEntry, node: str) -> bool:
+    """Return whether an update has to succeed before this node is rebooted."""
+    is_over = find_update_mark(entry.notes, node) in (Mark.UPDATED, Mark.UPDATE_SKIPPED)
+    return bool(reboot_of(entry).update) and not is_over
+
+
+def notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
+    return [note for note in entry.notes if note.stage == mark and note.node == node]
+
+
+def homes(entry: JournalEntry, node: str) -> dict[str, str]:
+    """Where each VM was when the turn of this node began."""
+    begun = notes(entry, Mark.BEGUN, node)
+    return dict(begun[0].places) if begun else {}
+
+
+def accepted_problems(entry: JournalEntry) -> frozenset[str]:
+    """The keys of the problems that the operator has confirmed, at first or since."""
+    since = (key for note in notes(entry, Mark.ACCEPTED) for key in note.accepted)
+    return frozenset((*reboot_of(entry).accepted, *since))

@@ -1,0 +1,66 @@
+"""Find the nodes that need a reboot: a newer kernel or QEMU is installed than the one that runs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from backends.backend import Backend
+from backends.model.errors import Refused
+from backends.model.findings import Probe, ProbeResult
+from backends.operations.states import require_node
+from backends.operations.workflows.reboot.schedule import members
+
+INSTALLED = Probe(
+    "installed and running",
+    r"""
+uname -r
+sed -n 's/^btime //p' /proc/stat
+stat -L -c '%Z %n' /boot/vmlinu[xz]-[0-9]* /boot/[Ii]mage-[0-9]* /usr/lib/modules/*/vmlinuz 2>/dev/null
+readlink /proc/[0-9]*/exe 2>/dev/null | grep 'qemu.* (deleted)$' | sort -u
+true
+""",  # noqa: E501
+)
+"""Prints the release of the kernel that runs, the time of the boot, each installed kernel with the
+time of its installation, and the programs of guests that were replaced since these began."""
+_FLAVOUR = re.compile(r"(?:-(?:64kb?|686|[a-z]\w*))+$|\+[a-z0-9-]*[a-z]$|\.rt(?=\d)|uek")
+_KERNEL = re.compile(r"(\d+) (?:/boot/[^/-]+-|/usr/lib/modules/)(\d[^/]*)(?:/vmlinuz)?")
+
+
+async def outdated(backend: Backend, nodes: Sequence[str]) -> dict[str, str]:
+    """Those of these nodes that need a reboot, or of all, and why. Raises `Unknown`, and `Refused`
+    if a node does not tell."""
+    for name in nodes:
+        require_node(backend.cluster, name)
+    asked = tuple(dict.fromkeys(nodes)) or members(backend.cluster)
+    facts = await backend.examine({name: [INSTALLED] for name in asked})
+    found = {}
+    for name in asked:
+        output = facts[name].outputs.get(INSTALLED.name, ProbeResult())
+        if not output.ok or len(output.lines) < 2:
+            raise Refused("not known whether it needs a reboot", where=name, fix="name the nodes")
+        if reasons := list(_reasons(*output.lines)):
+            found[name] = "; ".join(reasons)
+    return found
+
+
+def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
+    kernels = {found[2]: int(found[1]) for found in map(_KERNEL.fullmatch, rest) if found}
+    alike = (each for each in kernels if _flavour(each) == _flavour(running))
+    newest = max(alike, key=_in_order, default=running)
+    if _in_order(newest) > _in_order(running):
+        yield f"kernel {newest} is installed, but {running} is running"
+    elif kernels.get(running, 0) > int(booted_at):
+        yield f"kernel {running} was reinstalled since the last boot"
+    if any(line.endswith(" (deleted)") for line in rest):
+        yield "guests run an older QEMU than is installed"
+
+
+def _flavour(release: str) -> list[str]:
+    """Such as `-rt-amd64`, `-default` or `+debug`."""
+    return _FLAVOUR.findall(release)
+
+
+def _in_order(release: str) -> list[tuple[int, str]]:
+    """As rpm compares: separators do not count, and digits rank above letters."""
+    return [(int(part or -1), text) for part, text in re.findall(r"(\d+)|([A-Za-z]+)", release)]

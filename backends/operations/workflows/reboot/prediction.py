@@ -1,0 +1,242 @@
+"""Plan a rolling reboot. Changes nothing."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from types import MappingProxyType
+
+from backends.analysis.states import node_state_text
+from backends.backend import Backend
+from backends.model import commands
+from backends.model import findings as doctor
+from backends.model.audit import Shutdown
+from backends.model.cluster import Cluster, NodeKind
+from backends.model.errors import BadConfiguration, Refused, Unknown
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.overview import NO_EDITS, PlanEdits, Row
+from backends.model.plan import ActionKind
+from backends.model.reboot import Pause, Problem, RollingReboot
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.checks.protection import with_on_fail_block
+from backends.operations.checks.safeguards import can_protect
+from backends.operations.sending.marks import new_mark
+from backends.operations.states import require_node
+from backends.operations.workflows.evacuation.fates import EvacuationPlan, describe_strays, on_node
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.reboot.own_node import (
+    find_own_node,
+    reboot_warnings,
+)
+from backends.operations.workflows.reboot.readiness import (
+    Examination,
+    find_problems,
+    list_lost_redundancy,
+)
+from backends.operations.workflows.reboot.rejoin import has_libvirt
+from backends.operations.workflows.reboot.rows import list_staying
+from backends.operations.workflows.reboot.schedule import (
+    WAY,
+    RollingRebootPlan,
+    Turn,
+    in_order,
+    list_absent,
+    members,
+    turn_commands,
+    voters,
+    why_left_out,
+    why_needs_shell,
+    why_not_now,
+    without,
+)
+
+REBOOT = ("reboot",)
+
+
+async def plan_rolling_reboot(
+    backend: Backend,
+    nodes: Sequence[str] = (),
+    *,
+    command: tuple[str, ...] = REBOOT,
+    update: str = "",
+    pauses: Collection[Pause] = (),
+    restarted: Collection[str] = (),
+    shut_down: Collection[str] = (),
+    protect: bool = False,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+    mark: str | None = None,
+    found: Examination | None = None,
+    edits: PlanEdits = NO_EDITS,
+) -> RollingRebootPlan:
+    """The plan for these nodes; without any, for all.
+
+    `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
+    what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
+    `update`: a line of shell that runs on each node once it is empty.
+    `protect`: each migration gets `on-fail=block`, so that no failure restarts its guest.
+    The default `policy` does the same, where all VMs allow it.
+    `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
+    `edits`: a VM that is left out keeps its node from being rebooted.
+    Raises `BadConfiguration`, `Unknown`, and `Refused` if no node may leave service now.
+    """
+    if (reason := why_needs_shell(command)) is not None:
+        raise BadConfiguration(reason, fix=f"write it as: sh -c {shlex.quote(' '.join(command))}")
+    cluster = await backend.settled()
+    _require_known(cluster, nodes, (*restarted, *shut_down))
+    requested = dict.fromkeys(nodes) or members(cluster)
+    own = await find_own_node(backend, requested)
+    order = in_order(cluster, requested, own.name)
+    mark = mark or new_mark()
+    if (reason := why_not_now(cluster, order[0], mark, voters(cluster))) is not None:
+        raise Refused(reason)
+    found = found or await find_problems(backend)
+    if policy.protect and not protect:
+        protect = await can_protect(backend, [vm for vm in cluster.vms if vm.node in order])
+    turns: list[Turn] = []
+    left_out: dict[str, str] = {}
+    undecided: dict[str, tuple[str, ...]] = {}
+    staying: list[Row] = []
+    before = () if command else (Pause.BEFORE,)
+    reboot = RollingReboot(
+        nodes=order,
+        mark=mark,
+        command=command,
+        update=update,
+        pauses=tuple(dict.fromkeys(each.value for each in (*before, *pauses))),
+        restarted=tuple(restarted),
+        shut_down=tuple(shut_down),
+        accepted=tuple(each.key for each in found.problems if not each.passes),
+        protect=protect,
+        policy=policy,
+        starts=tuple(start for each in found.shutdowns.values() for start in each.start),
+        voters=voters(cluster),
+        without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),
+        own_node=own.name,
+    )
+    for name in order:
+        if objections := found.shutdowns.get(name, Shutdown()).objections:
+            left_out[name] = "; ".join(objections)
+            continue
+        here = [vm.id for vm in on_node(cluster, name)]
+        if kept := [vm for vm in here if vm in edits.left_out]:
+            left_out[name] = f"you left out {some_of(kept)}"
+            continue
+        own_edits = PlanEdits(targets={vm: edits.targets[vm] for vm in here if vm in edits.targets})
+        try:
+            whole = await plan_evacuation(
+                backend, name, found.report, protect=protect, edits=own_edits
+            )
+        except Refused as error:
+            left_out[name] = error.what
+            continue
+        stopped = whole.interrupted(WAY)
+        if open_ := tuple(vm for vm in stopped if vm not in (*restarted, *shut_down)):
+            undecided[name] = open_
+        rest = without(whole, [vm for vm in stopped if vm in shut_down])
+        if (why := why_left_out(rest, restarted)) is not None:
+            left_out[name] = why
+            staying += list_staying(rest, restarted, own_edits.targets)
+            continue
+        turns.append(make_turn(cluster, whole, reboot, [turn.node for turn in turns]))
+    reboot = replace(
+        reboot,
+        nodes=tuple(turn.node for turn in turns),
+        left_out=tuple(left_out),
+        targets=tuple(
+            (each.vm, each.target) for turn in turns for each in turn.evacuation.vms if each.target
+        ),
+    )
+    marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
+    warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
+    warnings |= dict.fromkeys(list_lost_redundancy(found.report))
+    return RollingRebootPlan(
+        reboot,
+        tuple(turns),
+        left_out,
+        undecided,
+        (*found.problems, *(Problem(text, text) for text in warnings)),
+        marks,
+        own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
+        staying=tuple(staying),
+    )
+
+
+def _warnings(
+    cluster: Cluster, reboot: RollingReboot, shutdowns: Mapping[str, Shutdown], *, of_all: bool
+) -> Iterator[str]:
+    for name in reboot.nodes:
+        shutdown = shutdowns.get(name, Shutdown())
+        yield from shutdown.remarks
+        for question in shutdown.unchecked:
+            yield f"once {name} is empty, vmferry pauses for you to check {question}"
+        for text in describe_strays(cluster, name):
+            yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
+    for failure in cluster.failures:
+        yield f"{failure.task} of {failure.resource} failed earlier on {failure.node}"
+    for node in list_absent(cluster, ""):
+        if node.name not in reboot.voters:
+            state = node_state_text(node.state)
+            yield f"{node.name} is {state}: several nodes will be out of service at once"
+    for name in reboot.voters:
+        yield f"{name} is in standby, but its vote counts: it has to stay up"
+    for node in cluster.nodes:
+        if of_all and node.kind is NodeKind.REMOTE:
+            yield f"{node.name} is a remote node: it is rebooted only if you name it"
+
+
+def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:
+    for name in nodes:
+        require_node(cluster, name)
+    for vm in vms:
+        if cluster.vm(vm) is None:
+            raise Unknown(f"no VM {vm!r} in this cluster")
+
+
+def list_moved(cluster: Cluster, plan: EvacuationPlan) -> list[str]:
+    """The VMs that leave the node, and those that migrate to make room for them."""
+    actions = plan.actions(WAY, standby=True)
+    migrated = (each.resource for each in actions if each.kind is ActionKind.MIGRATE)
+    return [*dict.fromkeys((*(each.vm for each in plan.vms), *filter(cluster.vm, migrated)))]
+
+
+def make_turn(
+    cluster: Cluster,
+    whole: EvacuationPlan,
+    reboot: RollingReboot,
+    earlier: Collection[str],
+    homes: Mapping[str, str] = MappingProxyType({}),
+) -> Turn:
+    """The turn of the node that `whole` empties. `earlier`: the nodes whose turns come before.
+    Their reboot deletes the history there. `homes`: see `turn_commands`."""
+    ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
+    rest = without(whole, ended)
+    if reboot.protect:
+        rest = replace(rest, protections=())  # each move has its own
+        cluster = with_on_fail_block(cluster, list_moved(cluster, rest))
+    forgotten = earlier if reboot.command else ()
+    rest = replace(
+        rest,
+        vms=tuple(
+            replace(each, stayed_on=tuple(n for n in each.stayed_on if n not in forgotten))
+            for each in rest.vms
+        ),
+    )
+    vms = [vm for vm in map(cluster.vm, ended) if vm is not None]
+    return Turn(rest, ended, tuple(turn_commands(cluster, rest, reboot, vms, homes)))
+
+
+async def plan_turn(
+    backend: Backend, node: str, reboot: RollingReboot, report: doctor.Report
+) -> EvacuationPlan:
+    """Plan again how the node is emptied now. Raises `Refused` if that is not what the operator has
+    confirmed."""
+    plan = await plan_evacuation(
+        backend, node, report, protect=reboot.protect, wished=dict(reboot.targets)
+    )
+    if any(load.fits is False for load in plan.loads(WAY)):
+        plan = await plan_evacuation(backend, node, report, protect=reboot.protect)
+    rest = without(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
+    if (why := why_left_out(rest, reboot.restarted)) is not None:
+        raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
+    return replace(plan, protections=())

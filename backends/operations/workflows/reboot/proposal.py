@@ -1,0 +1,362 @@
+"""Proposes to begin a rolling reboot, to continue one, or to give it up."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+
+from backends.analysis.moves.batches import with_history_cleared
+from backends.journal.intents import RebootIntent
+from backends.journal.store import JournalEntry, Note
+from backends.model.change import Change
+from backends.model.errors import Refused
+from backends.model.overview import Editable, Fate, Row
+from backends.model.plan import Action, ActionKind
+from backends.model.reboot import Pause, Problem, RollingReboot
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.planning.completion import complete, with_report
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.spec import OperationSpec
+from backends.operations.sending.run import Run
+from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.evacuation.fates import Outcome
+from backends.operations.workflows.reboot.journal import (
+    GO_ON,
+    Mark,
+    describe_nodes,
+    find_update_mark,
+    homes,
+    is_update_due,
+    list_off,
+    reboot_of,
+    standing,
+    unfinished_reboot,
+)
+from backends.operations.workflows.reboot.remaining import commands_to_end, plan_rest, plan_start
+from backends.operations.workflows.reboot.rows import (
+    list_downtimes,
+    list_later_downtimes,
+    list_node_rows,
+)
+from backends.operations.workflows.reboot.run import (
+    OnQueue,
+    continue_rolling_reboot,
+    end_rolling_reboot,
+    rolling_reboot,
+)
+from backends.operations.workflows.reboot.schedule import WAY, RollingRebootPlan, Turn, members
+
+NAME = "rolling reboot"
+_MOST_FAILOVER_WARNINGS = 4
+_DOING = "rebooting the nodes one after the other"
+RebootProposal = Proposal[RollingRebootPlan]
+
+
+async def propose_reboot(
+    context: Context, plan: RollingRebootPlan, on_queue: OnQueue = lambda _: None
+) -> RebootProposal:
+    """`plan`: as the operator's choices have made it."""
+
+    async def carry_out(_: RebootProposal, run: Run) -> None:
+        await rolling_reboot(run, plan, on_queue, policy=context.policy)
+
+    draft = _draft(context, plan, carry_out)
+    live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
+    nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
+    does = "Reboots" if plan.reboot.command else "Empties"
+    if plan.reboot.update:
+        does = "Updates and reboots" if plan.reboot.command else "Updates"
+    order = _describe_order(plan, context.backend.cluster.dc)
+    without = f", without {some_of([*plan.left_out])}" if plan.left_out else ""
+    summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
+    draft = replace(
+        draft,
+        effects=(summary, *_list_ignored_targets(context, plan), *draft.effects),
+        editable=Editable.ALL,
+        warnings=(*draft.warnings, *_summarize(plan.problems)),
+        risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
+        refusal=None if plan.turns else "no node can be rebooted",
+    )
+    return await _complete_turns(draft)
+
+
+def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
+    cold = {*plan.stopped, *(vm for vms in plan.undecided.values() for vm in vms)}
+    if vms := [vm for vm in context.edits.targets if vm in cold]:
+        text = f"no target can be chosen for {some_of(vms)}, which cannot migrate live"
+        yield Remark(text, Level.HARM)
+
+
+def _find_folded(problems: Sequence[Problem]) -> list[Problem]:
+    """Return the failover problems of single VMs, if they would drown the other warnings."""
+    of_vms = [each for each in problems if each.lost_vm]
+    return of_vms if len(of_vms) > _MOST_FAILOVER_WARNINGS else []
+
+
+def _summarize(problems: Sequence[Problem]) -> Iterator[str]:
+    folded = _find_folded(problems)
+    yield from (each.text for each in problems if each not in folded)
+    if vms := [*dict.fromkeys(each.lost_vm for each in folded if each.lost_vm)]:
+        yield f"if a node failed, {some_of(vms)} might not be recovered; see `vmferry audit`"
+
+
+def _describe_order(plan: RollingRebootPlan, dc: str | None) -> str:
+    if len(plan.turns) < 2:
+        return ""
+    if (last := plan.turns[-1].node) == plan.reboot.own_node:
+        return f", {last} last because vmferry runs there"
+    return ", the DC last" if last == dc else ""
+
+
+async def propose_rest(
+    context: Context,
+    on_queue: OnQueue = lambda _: None,
+    *,
+    accept_problems: bool = True,
+    update: str | None = None,
+    skip_update: bool = False,
+) -> RebootProposal:
+    """Continue the one that has paused or stopped. Without `accept_problems`, those that are new
+    since its plan end it again.
+
+    `update` replaces the update command. `skip_update`: the update that has failed is not repeated.
+    Raises `Refused`.
+    """
+    backend, journal = context.backend, context.journal
+    with lock_reboot(context) as entry:
+        failed = find_failed_update(entry)
+        if skip_update and failed is None:
+            raise Refused("no update has failed, so there is none to skip")
+        if update and not reboot_of(entry).update:
+            raise Refused("this rolling reboot has no update command to replace")
+        plan = await plan_rest(backend, journal, entry, update=update, skip_update=skip_update)
+        updates = tuple(_describe_open_update(entry, is_skipped=skip_update))
+        shown = _list_update_notes(entry)
+        state = Remark(standing(backend.cluster, entry))
+        places = homes(entry, plan.turns[0].node) if plan.turns else {}
+        off = list_off(backend.cluster, plan.reboot, entry.notes)
+        updates_first = any(is_update_due(entry, turn.node) for turn in plan.turns)
+    # A pause that the operator has asked for is there for checks by hand, but follows the update.
+    is_checked_by_hand = Pause.BEFORE in plan.reboot.pauses and not updates_first
+    later = tuple(list_later_downtimes(backend.cluster, plan, places))
+    starts = (Row(vm, Fate.STARTS, None, places.get(vm), "when its node is back") for vm in off)
+    accepted = tuple(problem.key for problem in plan.problems if accept_problems)
+
+    async def carry_out(_: RebootProposal, run: Run) -> None:
+        with lock_reboot(context) as entry:
+            if _list_update_notes(entry) != shown:
+                raise Refused("another vmferry has continued it since this plan was made")
+            if update:
+                entry.note(Mark.ACCEPTED, "another update command", update=update)
+            if skip_update:
+                entry.note(Mark.UPDATE_SKIPPED, "as confirmed", node=failed)
+            await continue_rolling_reboot(
+                replace(run, entries=(entry,)),
+                on_queue,
+                accepted=accepted,
+                unchecked=plan.unchecked,
+                own_node=plan.reboot.own_node,
+                policy=context.policy,
+            )
+
+    draft = _draft(context, plan, carry_out)
+    draft = replace(
+        draft,
+        title="Continue the rolling reboot",
+        label="Continue",
+        effects=(state, *updates, *draft.effects),
+        rows=(*draft.rows, *later, *starts),
+        warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
+        not_checked=plan.unchecked,
+        needs_unchecked=bool(plan.unchecked) and not is_checked_by_hand,
+    )
+    # Added afterwards, because what these guests lose is checked in their turns.
+    proposal, names = await _complete_turns(draft), [row.vm for row in later]
+    stopped = tuple(dict.fromkeys((*proposal.stopped, *names)))
+    return replace(proposal, stopped=stopped, requested=(*proposal.requested, *names))
+
+
+def _list_update_notes(entry: JournalEntry) -> list[Note]:
+    return [each for each in entry.notes if each.update or each.stage == Mark.UPDATING]
+
+
+def find_failed_update(entry: JournalEntry) -> str | None:
+    """Return the node whose last update has failed, if there is one."""
+    for node in reboot_of(entry).nodes:
+        if find_update_mark(entry.notes, node) is Mark.UPDATE_FAILED:
+            return node
+    return None
+
+
+def _describe_open_update(entry: JournalEntry, *, is_skipped: bool) -> Iterator[Remark]:
+    for node in reboot_of(entry).nodes:
+        mark = find_update_mark(entry.notes, node)
+        if mark is Mark.UPDATING:
+            yield Remark(f"vmferry follows the update of {node}, and does not start it twice")
+        elif mark is Mark.UPDATE_FAILED:
+            fate = "is SKIPPED" if is_skipped else "runs again"
+            yield Remark(f"the update of {node} has failed, and {fate}", Level.CAUTION)
+
+
+async def propose_end(context: Context, *, start: bool = False) -> RebootProposal:
+    """Give up the one that has paused or stopped. With `start`, first start the VMs that it has
+    shut down. Raises `Refused`."""
+    backend = context.backend
+    with lock_reboot(context) as entry:
+        reboot, last = reboot_of(entry), await commands_to_end(backend, entry)
+        state = Remark(describe_nodes(backend.cluster, entry))
+        off = list_off(backend.cluster, reboot, entry.notes)
+    starts, effects = [], []
+    for vm in off:
+        found = await plan_start(backend, context.journal, vm) if start else ""
+        if isinstance(found, str):
+            effects.append(Remark(f"{vm} stays OFF{found and f' ({found})'}", Level.HARM))
+        else:
+            starts.append(found)
+    actions = tuple(action for each in starts for action in each.actions)
+    first = tuple(command for each in starts for command in each.change.commands)
+    draft = Proposal(
+        context=context,
+        plan=RollingRebootPlan(reboot, (), {}, {}),
+        run=partial(_end, [each.change for each in starts]),
+        name=NAME,
+        title="Abandon the rolling reboot, and leave the nodes as they are",
+        label="Give up",
+        doing="ending the rolling reboot",
+        commands=(*with_history_cleared(first, backend.cluster, actions), *last),
+        actions=actions,
+        effects=(*effects, *(describe_actions(backend.cluster, actions) if actions else ()), state),
+    )
+    return await complete(draft)
+
+
+async def _end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> None:
+    with lock_reboot(proposal.context) as entry:
+        run = replace(run, entries=(entry,))
+        for change in starts:
+            await make_change(run, change, confirmed=proposal.stopped)
+        await end_rolling_reboot(run)
+
+
+@contextmanager
+def lock_reboot(context: Context) -> Iterator[JournalEntry]:
+    """The entry of the one that has paused or stopped. Raises `Refused`."""
+    unfinished = unfinished_reboot(context.journal, context.backend.cluster)
+    if unfinished is None:
+        raise Refused("you have no unfinished rolling reboot on this cluster")
+    entry = context.journal.lock(unfinished[0])
+    if entry is None:
+        raise Refused("another vmferry is carrying it out")
+    try:
+        yield entry
+    finally:
+        entry.release()
+
+
+async def _complete_turns(draft: RebootProposal) -> RebootProposal:
+    """Complete a draft whose evacuations wait for the backups that are running now."""
+    if draft.actions:
+        draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
+    # However few the commands are, the plan has already named those that run on each node.
+    return replace(await complete(draft), main_commands=draft.main_commands)
+
+
+def _draft(
+    context: Context,
+    plan: RollingRebootPlan,
+    run: Callable[[RebootProposal, Run], Awaitable[None]],
+) -> RebootProposal:
+    evacuations = [turn.evacuation for turn in plan.turns]
+    actions = tuple(action for turn in plan.turns for action in _list_actions(turn))
+    moving = {action.resource for action in actions}
+    staying = (row for row in plan.staying if row.vm not in moving)
+    policy = replace(context.policy, protect=context.policy.protect or plan.reboot.protect)
+    return Proposal(
+        context=replace(context, policy=policy),
+        plan=plan,
+        run=run,
+        name=NAME,
+        title=f"Reboot {', '.join(plan.reboot.nodes) or 'no node'}",
+        label="Reboot the nodes",
+        doing=_DOING,
+        in_turns=True,
+        has_checklist=True,
+        turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
+        commands=plan.commands,
+        main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
+        actions=actions,
+        effects=tuple(_effects(plan)),
+        rows=(*staying, *list_downtimes(plan)),
+        node_rows=tuple(list_node_rows(plan)),
+        warnings=(
+            *plan.own_node_warnings,
+            *(warning for each in evacuations for warning in each.warnings),
+        ),
+        steps=tuple(
+            f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
+            for each in evacuations
+            for vm in each.vms
+            if vm.fate(WAY) is Outcome.LIVE
+        ),
+        stopped=plan.stopped,
+        requested=plan.stopped,
+        words=("REBOOT",),
+    )
+
+
+def _list_actions(turn: Turn) -> Iterator[Action]:
+    """Yield the actions of a turn. A VM that is shut down for it starts on no other node."""
+    for action in turn.evacuation.actions(WAY, standby=True):
+        is_shut_down = action.resource in turn.shut_down
+        yield replace(action, kind=ActionKind.STOP, target=None) if is_shut_down else action
+
+
+def _list_net_moves(turn: Turn) -> Iterator[Action]:
+    """Yield one action for each resource, from where it is to where it waits during the turn.
+
+    The standby was predicted without the moves before it. A VM elsewhere makes way in it only if
+    the standby still has something to send to its node.
+    """
+    by_moves = {each.resource for each in turn.evacuation.by_moves}
+    net: dict[str, Action] = {}
+    for action in _list_actions(turn):
+        net[action.resource] = replace(action, source=net.get(action.resource, action).source)
+    yield from (each for each in net.values() if each.resource in by_moves)
+    rest = [each for each in net.values() if each.resource not in by_moves]
+    sources = {turn.node, None}
+    while due := [each for each in rest if each.source in sources]:
+        yield from due
+        rest = [each for each in rest if each.source not in sources]
+        sources = {each.target for each in due}
+
+
+def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
+    if plan.turns:
+        yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
+    stops = (each for turn in plan.turns for each in turn.evacuation.also)
+    if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
+        yield Remark(f"also stopped on each node while it is in standby: {', '.join(others)}")
+
+
+def _list_stages(reboot: RollingReboot) -> Iterator[str]:
+    if reboot.update:
+        yield f"`{reboot.update}`"
+    if Pause.BEFORE in reboot.pauses:
+        yield "pause"
+    if reboot.command:
+        yield f"`{shlex.join(reboot.command)}`"
+    if Pause.AFTER in reboot.pauses:
+        yield "pause"
+    yield "VMs return"
+
+
+def _describe(intent: RebootIntent) -> str:
+    return f"rebooting {', '.join(intent.reboot.nodes)} one after the other"
+
+
+ROLLING_REBOOT = OperationSpec(
+    RebootIntent, _describe, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
+)

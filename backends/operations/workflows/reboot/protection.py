@@ -1,0 +1,46 @@
+"""Takes back the `on-fail=block` that an earlier version has set until the end of a rolling
+reboot. Now each migration has its own."""
+
+from __future__ import annotations
+
+from backends.analysis.op_history import failed_migration
+from backends.backend import Backend
+from backends.journal.store import JournalEntry
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.model.record import Record
+from backends.operations.progress import Stage
+from backends.operations.sending.marks import new_owner
+from backends.operations.sending.run import Run
+from backends.pacemaker.cib.editor import Editor
+from backends.pacemaker.cib.overrides import as_records
+
+
+async def unprotecting(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
+    """What `unprotect` would send."""
+    if not (records := _list_records(entry)):
+        return ()
+    editor = Editor(await backend.configuration(), new_owner(""))
+    return tuple(filter(None, [editor.write((), records)]))
+
+
+async def unprotect(run: Run) -> None:
+    """Raises `Refused` if only the block keeps a guest running."""
+    records = _list_records(run.entry)
+
+    async def require_no_failure() -> None:
+        vms = filter(None, (run.cluster.vm(record.resource) for record in records))
+        if failed := [vm.id for vm in vms if failed_migration(vm)]:
+            raise Refused(
+                f"without on-fail=block, Pacemaker would now stop {', '.join(failed)}",
+                fix=" and ".join(f"`vmferry abort {vm}`" for vm in failed),
+            )
+
+    if records:
+        await run.change(
+            lambda _: (), Stage.CLEARING, check=require_no_failure, taken_back=lambda _: records
+        )
+
+
+def _list_records(entry: JournalEntry) -> list[Record]:
+    return as_records(each for note in entry.notes for each in note.blocked)

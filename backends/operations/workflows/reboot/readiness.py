@@ -1,0 +1,234 @@
+"""Ask audit and doctor whether a node may leave service now."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import aclosing
+
+from msgspec import Struct
+
+from backends.audit.text import reasons
+from backends.backend import Backend, ticking
+from backends.doctor.advice import in_words
+from backends.model import findings as doctor
+from backends.model.audit import LossReport, Shutdown
+from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.errors import GuestBusy, Refused
+from backends.model.impact import Now
+from backends.model.reboot import Problem, RollingReboot
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.progress import Progress, ProgressCallback, Stage, note
+from backends.operations.sending.run import Run
+from backends.operations.states import settled
+from backends.operations.workflows.move.delays import find_restart
+from backends.operations.workflows.reboot.schedule import (
+    is_over,
+    list_absent,
+    why_not_now,
+    why_reboots_harm,
+)
+
+ASK_EVERY_S = 20.0
+PASSED_WITHIN_S = 4 * 3600.0
+"""How long a resync may take."""
+
+
+class Examination(Struct, frozen=True):
+    report: doctor.Report
+    problems: tuple[Problem, ...]
+    shutdowns: Mapping[str, Shutdown]
+
+
+async def find_problems(backend: Backend, node: str | None = None) -> Examination:
+    """What audit and doctor find wrong now. `node`: the only one that is to go down. Raises what
+    they raise."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.run import audit
+    from backends.audit.shutdown import judge_shutdowns
+    from backends.doctor.examine import examine
+
+    report = replace(await examine(backend), awaits_jobs=True)
+    losses = (await audit(backend)).reports
+    problems = (
+        *(problem for loss in losses if loss.collapse is None for problem in _of_loss(loss)),
+        *_of_doctor(report),
+    )
+    hosts = (each for each in backend.cluster.nodes if each.kind is not NodeKind.GUEST)
+    nodes = [each.name for each in hosts if each.state not in LOST and node in (None, each.name)]
+    return Examination(report, problems, await judge_shutdowns(backend, nodes, report))
+
+
+def _of_loss(report: LossReport) -> Iterator[Problem]:
+    for each in report.down:
+        why = "; ".join(reasons(each, time.time()))
+        text = (
+            f"if {report.loss} failed, {each.vm} {each.fate.conditional}{f': {why}' if why else ''}"
+        )
+        yield Problem(f"{each.vm} without {report.loss}", text, lost_vm=each.vm)
+
+
+def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
+    """What passes by itself, and what is wrong with the cluster or a node. Whether a VM can migrate
+    live is no matter of these: the evacuation is planned with the same report."""
+    for found in report.findings:
+        general = found.vm is None and not found.concerns and not found.hinders
+        if found.passes or (general and found.state is doctor.State.WRONG):
+            subject = found.vm or found.node or "the cluster"
+            key = f"{found.topic.value}: {found.check} of {subject}"
+            yield Problem(key, in_words(found), found.passes)
+
+
+def list_lost_redundancy(report: doctor.Report) -> Iterator[str]:
+    """Name the failed corosync links and SBD disks. They do not hold up a reboot."""
+    for found in report.findings:
+        of_node = found.topic is doctor.Topic.RESOURCE and not (found.vm or found.concerns)
+        if of_node and found.state is doctor.State.WARNING and found.impact.now is Now.AT_RISK:
+            yield in_words(found)
+
+
+async def require_ready(
+    run: Run, node: str, reboot: RollingReboot, accepted: Collection[str]
+) -> doctor.Report:
+    """Check that nothing speaks against taking this node out of service, and return the doctor's
+    report. Waits for running migrations and for what passes by itself.
+
+    `accepted`: the keys of the problems that the operator has confirmed. Raises `Refused`.
+    """
+    backend, report, began = run.backend, run.report, run.cluster.taken_at
+    report(Progress("", Stage.PREPARING, f"checking whether {node} may leave service"))
+    while True:
+        await run.wait_for_migrations()
+        await wait_until_in_service(backend, node, reboot)
+        examined = backend.cluster
+        found = await find_problems(backend, node)
+        shutdown = found.shutdowns.get(node, Shutdown())
+        if shutdown.objections:
+            raise Refused("; ".join(shutdown.objections))
+        new = [each for each in found.problems if each.passes or each.key not in accepted]
+        new += (Problem(text, text, passes=True) for text in shutdown.waits)
+        warnings = [each for each in new if _is_only_a_warning(each, reboot)]
+        new = [each for each in new if each not in warnings]
+        if not new:
+            await backend.wait_for_answer()
+            await wait_until_in_service(backend, node, reboot)  # the examination took a while
+            if _list_departed(examined, backend.cluster, node):
+                continue
+            if warnings:
+                report(note("", f"new since the plan: {some_of([w.text for w in warnings])}"))
+            return found.report
+        told = "; ".join(each.text for each in new)
+        waited_s = backend.cluster.taken_at - began
+        if not all(each.passes for each in new) or waited_s > PASSED_WITHIN_S:
+            raise Refused(f"new since you confirmed the plan: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
+def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:
+    """Return whether a VM has lost its failover, but keeps running through the reboots. One that is
+    stopped for them might not start again."""
+    stopped = (*reboot.restarted, *reboot.shut_down)
+    return problem.lost_vm is not None and problem.lost_vm not in stopped
+
+
+def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
+    known = {(each.name, each.state) for each in list_absent(before, node)}
+    return [each.name for each in list_absent(now, node) if (each.name, each.state) not in known]
+
+
+def require_as_examined(
+    backend: Backend, node: str, reboot: RollingReboot, examined: Cluster
+) -> None:
+    require_in_service(backend, node, reboot)
+    require_no_departure(examined, backend.cluster, node)
+
+
+def require_no_departure(examined: Cluster, now: Cluster, node: str) -> None:
+    """Raise `Refused` if another node has left since: `node` may have the last replica now."""
+    if departed := _list_departed(examined, now, node):
+        raise Refused(f"{some_of(departed)} went out of service after the storage was checked")
+
+
+async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
+    """Whether the node may go down, by what the nodes answer now."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.shutdown import judge_shutdowns
+    from backends.doctor.examine import examine
+
+    return (await judge_shutdowns(backend, [node], await examine(backend)))[node]
+
+
+async def wait_until_dispensable(
+    backend: Backend, node: str, report: ProgressCallback, accepted: Collection[str] = ()
+) -> None:
+    """The last check before an empty node goes down: hours may have passed since the plan.
+
+    `accepted`: those of `Shutdown.unchecked` that the operator answers for. Raises `Refused`.
+    """
+    began = backend.cluster.taken_at
+    report(Progress("", Stage.PREPARING, f"checking whether {node} may go down now"))
+    has_asked_again = False
+    while True:
+        shutdown = await ask_shutdown(backend, node)
+        unchecked = [each for each in shutdown.unchecked if each not in accepted]
+        if reasons := "; ".join(shutdown.objections or shutdown.waits):
+            if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
+                raise Refused(reasons)
+            report(Progress("", Stage.PREPARING, f"waiting for this to clear: {reasons}"))
+            await let_pass(backend, ASK_EVERY_S)
+        elif not unchecked:
+            return
+        elif has_asked_again:
+            fix = "check that yourself, since going on needs UNCHECKED or --allow-unchecked"
+            raise Refused(f"it is not known {', nor '.join(unchecked)}", fix=fix)
+        else:
+            has_asked_again = True  # One answer may have been late, or a guest on its way.
+
+
+async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:
+    """The doctor's report, once all is over that passes by itself: the storage of a node that was
+    rebooted has to catch up. Raises `Refused` if that takes too long."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.examine import examine
+
+    began = backend.cluster.taken_at
+    report(Progress("", Stage.PREPARING, "checking the nodes and their storage"))
+    while True:
+        found = await examine(backend)
+        told = "; ".join(in_words(each) for each in found.findings if each.passes)
+        if not told:
+            return replace(found, awaits_jobs=True)
+        if backend.cluster.taken_at - began > PASSED_WITHIN_S:
+            raise Refused(f"this has still not cleared: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
+async def wait_until_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
+    """Let Pacemaker recover what has just failed, and then raise like `require_in_service`."""
+    cluster = backend.cluster
+    if failed := [each.resource for each in cluster.failures if not is_over(cluster, each)]:
+        await settled(backend, failed)
+    require_in_service(backend, node, reboot)
+
+
+def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
+    """Raise `Refused` if too few nodes are in service, or the cluster is not healthy."""
+    if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
+        for failure in backend.cluster.failures:
+            if find_restart(backend.cluster, failure.resource) is not None:
+                raise GuestBusy(failure.resource, reason)  # An evacuation waits for that.
+        raise Refused(reason)
+    if (reason := why_reboots_harm(backend.cluster, reboot, node)) is not None:
+        raise Refused(reason)
+
+
+async def let_pass(backend: Backend, seconds: float) -> None:
+    """Wait until the cluster state is that much newer."""
+    end = backend.cluster.taken_at + seconds
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if cluster.taken_at >= end:
+                return

@@ -1,0 +1,106 @@
+"""Bring a node that has booted back into the cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import aclosing, suppress
+
+from backends.aio.limits import stretch
+from backends.analysis.hosts import runs_libvirt
+from backends.backend import Backend, ticking
+from backends.model.cluster import LOST, Cluster, HypervisorState, Node
+from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.text import all_of, span_text
+from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.reboot.readiness import examine_after_resync
+
+JOINS_WITHIN_S = 600.0
+_REPORT_EVERY_S = 60.0
+
+
+def has_libvirt(node: Node) -> bool:
+    return node.hypervisor.state is HypervisorState.UP
+
+
+def manages_libvirt(cluster: Cluster) -> bool:
+    """Whether Pacemaker starts libvirt, which then does not run in a standby."""
+    return any(map(runs_libvirt, cluster.resources))
+
+
+async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
+    """Send the confirmed commands that `start` the cluster there, and wait until the node is a
+    member. Raises `WorkflowFailed`, and what `Writer.send` raises."""
+    backend, report = run.backend, run.report
+    for command in start:
+        with suppress(TimedOut):  # systemd goes on, and SBD may delay the start
+            await run.on_node(command, Stage.MOVING)
+    report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
+    with suppress(VmferryError):
+        await backend.refresh()  # the last state may be from before the reboot
+    missing = "Pacemaker is not running there"
+    await _wait(backend, node, lambda each: each.state not in LOST, missing, report)
+
+
+async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:
+    """Raises `WorkflowFailed`."""
+    await _wait(backend, node, has_libvirt, "libvirt does not answer", report)
+
+
+def list_promoted(cluster: Cluster) -> tuple[tuple[str, str], ...]:
+    """Resource and node of each promoted instance."""
+    roles = ((each.id, node, role) for each in cluster.resources for node, role in each.roles)
+    return tuple((name, node) for name, node, role in roles if role in ("Promoted", "Master"))
+
+
+async def wait_for_promotions(
+    backend: Backend, before: Sequence[tuple[str, str]], report: ProgressCallback
+) -> None:
+    """Wait until each clone has as many promoted instances as `before`, on whichever nodes.
+
+    DRBD's agent asks for the promotion only at its first monitor after the resync. Until then the
+    cluster is idle, and no VM can run on that node. If it stays so, the next checks name the VMs.
+    """
+
+    def find_missing() -> list[str]:
+        promoted = Counter(name for name, _ in list_promoted(backend.cluster))
+        return sorted(Counter(name for name, _ in before) - promoted)
+
+    if not (missing := find_missing()):
+        return
+    await examine_after_resync(backend, report)
+    report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
+    end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if not (missing := find_missing()):
+                return
+            if cluster.taken_at > end:
+                text = f"not promoted again: {all_of(missing)}"
+                report(Progress("", Stage.PROVING, text, is_note=True))
+                return
+
+
+async def _wait(
+    backend: Backend,
+    name: str,
+    is_ready: Callable[[Node], bool],
+    missing: str,
+    report: ProgressCallback,
+) -> None:
+    began = reported_at = backend.cluster.taken_at
+    problem = f"{name} has booted, but {missing}"
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            node = cluster.node(name)
+            if node is not None and cluster.stale_pacemaker() is None and is_ready(node):
+                return
+            if cluster.taken_at - began > stretch(JOINS_WITHIN_S):
+                fix = f"start it there, and enable it, so that it starts when {name} boots"
+                raise WorkflowFailed(problem, fix=fix)
+            if cluster.taken_at - reported_at > _REPORT_EVERY_S:
+                reported_at = cluster.taken_at
+                text = f"{problem}; vmferry waits up to {span_text(stretch(JOINS_WITHIN_S))}"
+                report(Progress("", Stage.PROVING, text))

@@ -1,0 +1,196 @@
+"""Find out what is left of a rolling reboot that has paused or stopped. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+from backends.backend import Backend
+from backends.journal.intents import ChangeIntent
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Step
+from backends.model.cluster import Cluster, VMState
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.model.update import start_update
+from backends.operations.states import require_node
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.prediction import PredictedChange, predict_change
+from backends.operations.workflows.evacuation.fates import EvacuationPlan, on_node
+from backends.operations.workflows.reboot.boot_id import boot_id
+from backends.operations.workflows.reboot.journal import (
+    Mark,
+    accepted_problems,
+    homes,
+    is_update_due,
+    notes,
+    reboot_of,
+)
+from backends.operations.workflows.reboot.own_node import (
+    find_own_node,
+    reboot_warnings,
+)
+from backends.operations.workflows.reboot.prediction import make_turn, plan_turn
+from backends.operations.workflows.reboot.protection import unprotecting
+from backends.operations.workflows.reboot.readiness import (
+    ask_shutdown,
+    find_problems,
+    require_in_service,
+)
+from backends.operations.workflows.reboot.schedule import (
+    RollingRebootPlan,
+    Turn,
+    in_order,
+    rebooted,
+    way_home,
+)
+from backends.operations.workflows.reboot.update import name_current_log
+
+
+def nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
+    """The node whose turn has begun, then the others in their order. The DC may have changed."""
+    left = [n for n in reboot_of(entry).nodes if not notes(entry, Mark.DONE, n)]
+    begun = [node for node in left if notes(entry, Mark.BEGUN, node)]
+    return tuple(dict.fromkeys((*begun, *in_order(cluster, left, own_node))))
+
+
+def boot_id_before(entry: JournalEntry, node: str) -> str | None:
+    """The boot id of the node when its reboot was sent; `None` if it was not."""
+    noted = notes(entry, Mark.REBOOTING, node)
+    return noted[-1].boot_id if noted else None
+
+
+async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) -> bool:
+    """Whether an earlier run has sent the reboot, and the node is down or has come back. If the
+    operator works by hand, the pause before has been made."""
+    if not reboot_of(entry).command:
+        return bool(notes(entry, Mark.PAUSED, node))
+    before = boot_id_before(entry, node)
+    return before is not None and await boot_id(backend, node) != before
+
+
+def is_emptied(cluster: Cluster, entry: JournalEntry, node: str) -> bool:
+    """Whether its turn has begun, and it is in standby with nothing on it."""
+    begun = bool(notes(entry, Mark.BEGUN, node))
+    return begun and require_node(cluster, node).standby and not on_node(cluster, node)
+
+
+def shut_down_there(cluster: Cluster, entry: JournalEntry, node: str) -> tuple[str, ...]:
+    """The VMs that were shut down for the reboot of this node, and have not been started yet."""
+    ended = [vm for vm, home in homes(entry, node).items() if home == node]
+    stopped = {vm.id for vm in cluster.vms if vm.state is VMState.STOPPED}
+    return tuple(vm for vm in ended if vm in reboot_of(entry).shut_down and vm in stopped)
+
+
+def marks_missing(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
+    """Tell everybody which of these nodes are going to be rebooted."""
+    unmarked = [node for node in nodes if require_node(cluster, node).rolling_reboot is None]
+    return tuple(commands.mark_for_reboot(node, mark) for node in unmarked)
+
+
+def unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
+    """Remove the marks that are left."""
+    mark = reboot_of(entry).mark
+    marked = [node.name for node in cluster.nodes if node.rolling_reboot == mark]
+    return tuple(map(commands.unmark_for_reboot, marked))
+
+
+async def commands_to_end(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
+    """What giving it up sends."""
+    return (*await unprotecting(backend, entry), *unmarking(backend.cluster, entry))
+
+
+def undo_of_shutdown(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
+    """What takes back the shutdown of this VM."""
+    for intent in journal.finished(cluster):
+        if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, vm):
+            return intent.undo
+    start = plan_change(cluster, ChangeKind.START, vm)
+    return start.steps if isinstance(start, Change) else ()
+
+
+async def plan_start(backend: Backend, journal: Journal, vm: str) -> PredictedChange | str:
+    """Plan to start a VM that was shut down, on any node, or return why it cannot start."""
+    start = plan_change(backend.cluster, ChangeKind.START, vm)
+    if isinstance(start, str):
+        return start
+    steps = undo_of_shutdown(journal, backend.cluster, vm)
+    predicted = await predict_change(backend, replace(start, steps=steps))
+    return predicted.objection or predicted
+
+
+async def plan_rest(
+    backend: Backend,
+    journal: Journal,
+    entry: JournalEntry,
+    *,
+    update: str | None = None,
+    skip_update: bool = False,
+) -> RollingRebootPlan:
+    """What is left of the turn that has begun, or the next turn. The turns after it are planned
+    when they come: until then a node may be missing.
+
+    Its `problems` are those that the operator has not confirmed. There are none while the node is
+    out of service: then the cluster cannot be compared with what it was before. Raises `Refused`
+    if the turn cannot begin. `update`, `skip_update`: see `propose_rest`.
+    """
+    cluster, reboot = await backend.settled(), reboot_of(entry)
+    left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
+    # Asked again: an earlier version has not noted it, and nodes may share a home directory.
+    own = await find_own_node(backend, reboot.nodes)
+    reboot = replace(reboot, own_node=own.name, update=update or reboot.update)
+    left = nodes_left(cluster, entry, own.name)
+    if not left:
+        last = await unprotecting(backend, entry)
+        return RollingRebootPlan(reboot, (), left_out, {}, last=last)
+    node, known = left[0], accepted_problems(entry)
+    updates = is_update_due(entry, node) and not skip_update
+    found = await find_problems(backend, node) if require_node(cluster, node).can_host else None
+    if found is not None and not notes(entry, Mark.REBOOTED, node):
+        await backend.wait_for_answer()
+        require_in_service(backend, node, reboot)
+        whole = await plan_turn(backend, node, reboot, found.report)
+        done = [each for each in reboot.nodes if each not in left]
+        of_turn = reboot if updates else replace(reboot, update="")
+        turn = make_turn(cluster, whole, of_turn, done, homes(entry, node))
+    else:
+        rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
+        if updates:
+            rest.insert(0, start_update(node, reboot.update, name_current_log(entry, node)))
+        turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
+    due = left if commands.reboot(node, reboot.command) in turn.commands else left[1:]
+    is_next = (node in due or updates) and is_emptied(cluster, entry, node)
+    unchecked = (await ask_shutdown(backend, node)).unchecked if is_next else ()
+    return RollingRebootPlan(
+        reboot,
+        (turn,),
+        left_out,
+        {},
+        tuple(p for p in found.problems if not p.passes and p.key not in known) if found else (),
+        marks_missing(cluster, left, reboot.mark),
+        left[1:],
+        await unprotecting(backend, entry) if len(left) == 1 else (),
+        reboot_warnings(own, reboot, due),
+        unchecked=unchecked,
+    )
+
+
+async def _rest_of_turn(
+    backend: Backend, journal: Journal, entry: JournalEntry, node: str
+) -> AsyncIterator[Command]:
+    """The commands that are left once the node is empty."""
+    cluster, reboot = backend.cluster, reboot_of(entry)
+    done = notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
+    if reboot.command:
+        cluster = rebooted(cluster, node)
+        if not done:
+            yield commands.reboot(node, reboot.command)
+    for command in () if notes(entry, Mark.REBOOTED, node) else reboot.starts_on(node):
+        yield command
+    if require_node(cluster, node).standby:
+        yield commands.delete_standby(node)
+    ended = {
+        vm: undo_of_shutdown(journal, cluster, vm) for vm in shut_down_there(cluster, entry, node)
+    }
+    for command in way_home(cluster, node, homes(entry, node), ended, reboot.restarted):
+        yield command

@@ -1,0 +1,73 @@
+"""Describe a rolling reboot for the overview: a row for each node, and for each downtime. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from backends.model.cluster import Cluster
+from backends.model.overview import Fate, NodeRow, Row
+from backends.model.replace import replace
+from backends.operations.workflows.evacuation.fates import EvacuationPlan, Outcome
+from backends.operations.workflows.reboot.schedule import WAY, RollingRebootPlan
+
+_TWICE = "and again when it returns"
+
+
+def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
+    for node, why in plan.left_out.items():
+        yield NodeRow(node, f"is left out ({why})", is_warning=True)
+    for turn in plan.turns:
+        yield NodeRow(turn.node, "")
+    for node in plan.later:
+        yield NodeRow(node, "is planned just before it is emptied")
+
+
+def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
+    """Yield the guests that stop in the planned turns."""
+    for turn in plan.turns:
+        yield from (_shut_down(name, turn.node) for name in turn.shut_down)
+        for each in turn.evacuation.vms:
+            if each.fate(WAY) is not Outcome.LIVE:
+                target = each.goes_to(WAY)
+                restart = Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
+                yield restart if target else _shut_down(each.vm, turn.node)
+
+
+def list_staying(
+    plan: EvacuationPlan, restarted: Collection[str], chosen: Mapping[str, str]
+) -> Iterator[Row]:
+    """Yield the VMs that keep this node from being emptied. One with a `chosen` target has a row
+    too, so that the choice can be changed."""
+    for each in plan.vms:
+        fate, source = each.fate(WAY), None if each.is_elsewhere else plan.node
+        row = Row(each.vm, Fate.STAYS, source, is_fixable=fate is Outcome.REBOOT)
+        if fate is Outcome.STAY or (fate is not Outcome.LIVE and each.vm not in restarted):
+            yield replace(row, why=each.why or "")
+        elif each.overfills:
+            yield replace(row, fate=Fate.NO_ROOM, why=f"no room on {each.goes_to(WAY)}")
+        elif each.vm in chosen:
+            yield replace(row, why=f"you chose {chosen[each.vm]} for it")
+
+
+def list_later_downtimes(
+    cluster: Cluster, plan: RollingRebootPlan, homes: Mapping[str, str]
+) -> Iterator[Row]:
+    """Yield the guests that a continued rolling reboot stops on their way home, or in a turn that
+    is not planned yet. `homes`: where the VMs were when the current turn began."""
+    reboot, live = plan.reboot, dict(plan.reboot.targets)
+    for name in dict.fromkeys((*reboot.shut_down, *reboot.restarted)):
+        vm = cluster.vm(name)
+        if vm is None or vm.node is None or name in plan.stopped:
+            continue
+        home = homes.get(name, vm.node)
+        unless = ", unless it can migrate live" if name in live else ""
+        if home in plan.later and name in reboot.shut_down:
+            yield _shut_down(name, home, unless)
+        elif home in plan.later:
+            yield Row(name, Fate.RESTARTS, home, why=f"when it leaves, {_TWICE}{unless}")
+        elif home != vm.node and name in reboot.restarted:
+            yield Row(name, Fate.RESTARTS, vm.node, home, f"when it returns{unless}")
+
+
+def _shut_down(vm: str, node: str, unless: str = "") -> Row:
+    return Row(vm, Fate.STOPS, node, why=f"off until {node} is back{unless}")

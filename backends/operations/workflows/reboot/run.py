@@ -1,0 +1,441 @@
+"""Reboot the nodes one after the other, while their VMs keep running elsewhere.
+
+A rolling reboot is one journal entry that stays open until the last node is back. The turn of a
+node consists of workflows that have entries of their own: VMs are shut down, the node is emptied,
+its standby ends, its VMs come home. Between them, this entry notes the boot id before the reboot,
+and that another one was seen after it. So whoever goes on finds out from the notes and from the
+cluster what is left to do, and does nothing twice.
+
+Whatever goes wrong ends it there and leaves everything as it is. It goes on only when the operator
+says so: `resume.py` never continues it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import Any
+
+from backends.analysis.moves.queue import Move
+from backends.doctor.advice import adjust_verdict
+from backends.journal.fingerprint import fingerprint
+from backends.journal.intents import RebootIntent
+from backends.model import commands
+from backends.model.change import Change, ChangeKind
+from backends.model.consent import MigrationTerms
+from backends.model.errors import (
+    Refused,
+    TimedOut,
+    Unreachable,
+    VmferryError,
+    WorkflowFailed,
+)
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.plan import Command
+from backends.model.reboot import Pause
+from backends.model.replace import replace
+from backends.model.text import with_reason
+from backends.operations.checks.safeguards import derive_safeguards, forecast_migrations
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.progress import Progress, Stage, TurnStep
+from backends.operations.sending.run import Run
+from backends.operations.states import require_node
+from backends.operations.supervising.closing import ClosingCheck
+from backends.operations.supervising.journal import supervise
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.evacuation.run import Evacuation
+from backends.operations.workflows.move.queue import MoveQueue, within
+from backends.operations.workflows.reboot.boot_id import (
+    require_boot_id,
+    require_empty,
+    wait_for_new_boot,
+)
+from backends.operations.workflows.reboot.failback import ReturnOfVMs
+from backends.operations.workflows.reboot.journal import (
+    AFTER_FAILED_UPDATE,
+    GIVE_UP,
+    GO_ON,
+    Mark,
+    accepted_problems,
+    find_update_mark,
+    homes,
+    is_update_due,
+    list_off,
+    name_with_verb,
+    notes,
+    reboot_of,
+    result_text,
+    standing,
+    unfinished_reboot,
+)
+from backends.operations.workflows.reboot.outdated import outdated
+from backends.operations.workflows.reboot.own_node import (
+    describe_own_reboot,
+)
+from backends.operations.workflows.reboot.prediction import plan_turn
+from backends.operations.workflows.reboot.protection import unprotect
+from backends.operations.workflows.reboot.readiness import (
+    examine_after_resync,
+    require_as_examined,
+    require_ready,
+    wait_until_dispensable,
+    wait_until_in_service,
+)
+from backends.operations.workflows.reboot.rejoin import (
+    list_promoted,
+    manages_libvirt,
+    rejoin,
+    wait_for_libvirt,
+    wait_for_promotions,
+)
+from backends.operations.workflows.reboot.remaining import (
+    boot_id_before,
+    is_being_rebooted,
+    is_emptied,
+    marks_missing,
+    nodes_left,
+    shut_down_there,
+    undo_of_shutdown,
+    unmarking,
+)
+from backends.operations.workflows.reboot.schedule import (
+    WAY,
+    RollingRebootPlan,
+    away_from,
+    start_there,
+    why_not_now,
+)
+from backends.operations.workflows.reboot.update import NodeUpdate
+from backends.operations.workflows.unstandby import end_standby
+
+OnQueue = Callable[[MoveQueue], None]
+"""Is given each queue of moves before it runs."""
+
+
+async def rolling_reboot(
+    run: Run,
+    plan: RollingRebootPlan,
+    on_queue: OnQueue = lambda _: None,
+    *,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+) -> None:
+    """Carry out a plan that the operator has confirmed, up to its end or its first pause.
+
+    Raises `Refused` if no node was touched; `WorkflowFailed` afterwards, which says how it stands.
+    """
+    if not plan.turns:
+        raise Refused("no node can be rebooted")
+    if unfinished_reboot(run.journal, run.cluster) is not None:
+        raise Refused(
+            "an earlier rolling reboot has not ended", fix=f"`{GO_ON}`, or `{GIVE_UP}` first"
+        )
+    await run.require_permission(plan.commands)
+    with run.begin(RebootIntent(reboot=plan.reboot)) as part:
+        await _Round(part, on_queue, policy, plan.reboot.own_node).run()
+
+
+async def continue_rolling_reboot(
+    run: Run,
+    on_queue: OnQueue = lambda _: None,
+    *,
+    accepted: Collection[str] = (),
+    unchecked: Collection[str] = (),
+    own_node: str | None = None,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+) -> None:
+    """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
+    confirmed meanwhile. `unchecked`: the same for storage, which holds only for this run.
+    `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
+    entry = run.entry
+    if accepted or run.losses:
+        entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted), losses=tuple(run.losses))
+    losses = (*entry.intent.losses, *(each for note in entry.notes for each in note.losses))
+    # The present plan covers only one turn, so the consent to the first plan still counts.
+    risks = entry.intent.terms.risks if entry.intent.terms else None
+    if risks is not None:
+        risks += run.terms.risks or ()
+    run = replace(run, losses=losses, terms=replace(run.terms, risks=risks))
+    await _Round(run, on_queue, policy, own_node, unchecked).run()
+
+
+async def end_rolling_reboot(run: Run) -> None:
+    """Give up the one whose entry `run` has. Its marks are removed; the nodes stay as they are.
+    Raises what `unprotect` raises."""
+    await unprotect(run)
+    await _remove_marks(run)
+    run.entry.close("given up")
+    text = f"the rolling reboot has ended; {standing(run.cluster, run.entry)}"
+    off = list_off(run.cluster, reboot_of(run.entry), run.entry.notes)
+    run.report(Progress("", Stage.DONE, text, partial=bool(off)))
+
+
+async def _remove_marks(run: Run) -> None:
+    for command in unmarking(run.cluster, run.entry):
+        await _unmark(run, command)
+
+
+async def _unmark(run: Run, command: Command) -> None:
+    """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
+    run.entry.note(Stage.CLEARING, "the cluster as it is now", fingerprint=fingerprint(run.cluster))
+    await run.change(command, Stage.CLEARING)
+    await run.backend.refresh()
+
+
+class _Round:
+    """Works on a rolling reboot until it ends, pauses or fails."""
+
+    def __init__(
+        self,
+        run: Run,
+        on_queue: OnQueue,
+        policy: MigrationPolicy,
+        own_node: str | None,
+        unchecked: Collection[str] = (),
+    ) -> None:
+        self._unchecked = unchecked
+        self._own_node = own_node
+        self._backend = run.backend
+        self._journal = run.journal
+        self._entry = run.entry
+        self._report = run.report
+        self._on_queue = on_queue
+        self._reboot = reboot_of(run.entry)
+        confirmed = self._reboot.policy
+        policy = MigrationPolicy(
+            self._reboot.protect or (confirmed.protect and policy.protect),
+            policy.max_pause_ms or confirmed.max_pause_ms,
+            confirmed.tune and policy.tune,
+        )
+        self._run = replace(run, terms=MigrationTerms(policy, risks=run.terms.risks), forecasts=())
+
+    async def run(self) -> None:
+        node: str | None = None
+        try:
+            await self._mark()
+            while left := nodes_left(self._backend.cluster, self._entry, self._own_node):
+                node = left[0]
+                stopped = (*self._reboot.restarted, *self._reboot.shut_down)
+                async with ClosingCheck(
+                    self._run, stopped, subject=node, is_interim=True
+                ).watching():
+                    pause = await self._take_turn(node)
+                if pause is not None:
+                    self._say_paused(node, pause)
+                    return
+                how = "rebooted, and back in service" if self._reboot.command else "back in service"
+                self._report(Progress("", Stage.DONE, f"{node} is {how}", turn=TurnStep(node)))
+            node = None
+            await unprotect(self._run)
+            self._entry.close("done")
+            self._say_done(result_text(self._backend.cluster, self._entry))
+        except VmferryError as error:
+            await self._stop(node, error)
+
+    async def _stop(self, node: str | None, error: VmferryError) -> None:
+        """Raise what the operator has to know. If no turn has begun, nothing is left behind."""
+        if not any(notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
+            await _remove_marks(self._run)
+            self._entry.close(f"not begun: {error.what}")
+            raise error
+        cluster = self._backend.cluster
+        steps = [error.fix] if error.fix else []
+        if node and cluster.stale_pacemaker() is None:
+            first = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
+            steps += [first] if first is not None and first not in error.text else []
+        before = "".join(f"{step}; then " for step in steps)
+        stopped = f"the rolling reboot has stopped{f' at {node}' if node else ''}"
+        go_on = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
+        if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
+            go_on = AFTER_FAILED_UPDATE
+        raise WorkflowFailed(
+            f"{with_reason(stopped, error.text)}. Now {standing(cluster, self._entry)}",
+            fix=f"{before}{go_on}",
+        ) from error
+
+    def _say_paused(self, node: str, pause: Pause) -> None:
+        state = _PAUSED[pause].format(node)
+        if off := list_off(self._backend.cluster, self._reboot, self._entry.notes):
+            state += f", and {name_with_verb(off)} OFF"
+        self._say_done(f"paused: {state}. `{GO_ON}` resumes it")
+
+    def _say_done(self, text: str) -> None:
+        self._report(Progress("", Stage.DONE, text))
+
+    def _say_step(self, text: str, step: TurnStep) -> None:
+        self._report(Progress("", Stage.PREPARING, text, turn=step))
+
+    def _note(self, mark: Mark, node: str, text: str = "", **fields: Any) -> None:
+        self._entry.note(mark, text or mark.value, node=node, **fields)
+
+    async def _mark(self) -> None:
+        """Tell everybody which nodes are going to be rebooted. Raises `Refused` if another operator
+        has just done the same."""
+        backend, mark = self._backend, self._reboot.mark
+        await self._run.wait_for_migrations()
+        left = nodes_left(backend.cluster, self._entry, self._own_node)
+        for command in marks_missing(backend.cluster, left, mark):
+            await self._run.change(command, Stage.PREPARING)
+        await backend.refresh()
+        for node in backend.cluster.nodes:
+            if node.rolling_reboot not in (None, mark):
+                raise Refused(f"another rolling reboot is under way: {node.rolling_reboot}")
+
+    async def _take_turn(self, node: str) -> Pause | None:
+        """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
+        self._say_step(f"checking {node}", TurnStep(node))
+        if not notes(self._entry, Mark.REBOOTED, node):
+            if not await is_being_rebooted(self._backend, self._entry, node):
+                await self._empty(node)
+                if is_update_due(self._entry, node):
+                    # An update may restart the node's storage or corosync, as a reboot does.
+                    await NodeUpdate(self._run, node).run(partial(self._require_spare, node))
+                if self._pauses(node, Pause.BEFORE):
+                    return Pause.BEFORE
+                await self._send_reboot(node)
+            if (before := boot_id_before(self._entry, node)) is not None:
+                await wait_for_new_boot(self._backend, node, before, self._report)
+            await self._rejoin(node)
+            self._note(Mark.REBOOTED, node)
+        if self._pauses(node, Pause.AFTER):
+            return Pause.AFTER
+        await self._return_to_service(node)
+        await _unmark(self._run, commands.unmark_for_reboot(node))
+        self._note(Mark.DONE, node)
+        return None
+
+    async def _rejoin(self, node: str) -> None:
+        backend = self._backend
+        await rejoin(self._run, node, self._reboot.starts_on(node))
+        if not manages_libvirt(backend.cluster):
+            await self._wait_for_libvirt(node)
+        with suppress(Refused):  # it does not tell its kernel
+            for reason in (await outdated(backend, [node])).values():
+                self._note(Mark.OUTDATED, node, text := f"{node} is still outdated: {reason}")
+                self._report(Progress("", Stage.PROVING, text, is_note=True))
+
+    async def _wait_for_libvirt(self, node: str) -> None:
+        if node not in self._reboot.without_libvirt:
+            await wait_for_libvirt(self._backend, node, self._report)
+
+    def _pauses(self, node: str, pause: Pause) -> bool:
+        """Whether to pause here; each pause is made once."""
+        made = any(note.pause == pause for note in notes(self._entry, Mark.PAUSED, node))
+        if made or pause not in self._reboot.pauses:
+            return False
+        self._note(Mark.PAUSED, node, pause, pause=pause)
+        return True
+
+    async def _empty(self, node: str) -> None:
+        """Bring the node into standby, with nothing on it."""
+        backend = self._backend
+        if is_emptied(backend.cluster, self._entry, node):
+            return
+        accepted = accepted_problems(self._entry)
+        found = await require_ready(self._run, node, self._reboot, accepted)
+        examined = backend.cluster
+        plan = await plan_turn(backend, node, self._reboot, found)
+        if not notes(self._entry, Mark.BEGUN, node):
+            places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
+            self._note(Mark.BEGUN, node, places=places)
+            if promoted := list_promoted(backend.cluster):
+                self._note(Mark.PROMOTED, node, places=promoted)
+        if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
+            for vm in ended:
+                await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
+            plan = await plan_turn(backend, node, self._reboot, found)
+        targets = {move.vm: move.node for move in plan.moves}
+        leaving = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY))}
+        self._say_step(f"evacuating {node}", TurnStep(node, leaving))
+        moves = [commands.moves(targets)] if targets else []
+        async with self._supervise([*moves, commands.standby(node, on=True)]) as run:
+            expected = await derive_safeguards(backend, run.terms, run.forecasts)
+            evacuation = Evacuation(
+                run,
+                plan,
+                WAY,
+                allow_reboot=True,
+                advised=partial(adjust_verdict, expected.apply_to(run.cluster), report=found),
+                before_standby=partial(require_as_examined, backend, node, self._reboot, examined),
+            )
+            if evacuation.queue is not None:
+                self._on_queue(evacuation.queue)
+            await evacuation.run()
+        if not require_node(backend.cluster, node).standby:
+            raise WorkflowFailed(f"its evacuation was stopped before {node} went into standby")
+
+    @asynccontextmanager
+    async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:
+        """Supervise one step, and measure its guests together: no forecast holds for hours."""
+        backend, journal = self._backend, self._journal
+        actions = await predict_side_effects(backend, planned)
+        forecasts = await forecast_migrations(backend, journal, actions, self._run.terms)
+        run = replace(self._run, forecasts=forecasts)
+        async with supervise(run):
+            yield run
+
+    async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
+        if isinstance(change, str):
+            raise Refused(change)
+        async with self._supervise(change.commands) as run:
+            restarting = self._reboot.shut_down  # A resumed run has no proposal that names them.
+            await make_change(replace(run, restarting=restarting), change, confirmed=confirmed)
+
+    async def _require_spare(self, node: str) -> None:
+        """Raise `Refused` unless nothing runs on the node, and the cluster can spare it."""
+        backend = self._backend
+        examined = backend.cluster
+        await wait_until_dispensable(backend, node, self._report, self._unchecked)
+        await self._run.wait_for_migrations()
+        await wait_until_in_service(backend, node, self._reboot)
+        require_as_examined(backend, node, self._reboot, examined)
+        await require_empty(backend, node)
+
+    async def _send_reboot(self, node: str) -> None:
+        if not self._reboot.command:
+            return
+        backend = self._backend
+        await self._require_spare(node)
+        before = await require_boot_id(backend, node)
+        self._say_step(f"rebooting {node}", TurnStep(node))
+        if before == backend.own_boot_id():
+            self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node), is_note=True)
+        self._note(Mark.REBOOTING, node, before, boot_id=before)
+        command = commands.reboot(node, self._reboot.command)
+        # The connection ends with the node. The boot id will say whether it was rebooted.
+        with suppress(Unreachable, TimedOut):
+            await self._run.on_node(command, Stage.MOVING)
+
+    async def _return_to_service(self, node: str) -> None:
+        """End the standby, and bring everybody home who was there."""
+        backend, restarted = self._backend, self._reboot.restarted
+        await self._run.wait_for_migrations()
+        returning = away_from(backend.cluster, homes(self._entry, node))
+        self._say_step(f"returning {node} to service", TurnStep(node, returning))
+        if require_node(backend.cluster, node).standby:
+            async with self._supervise([commands.delete_standby(node)]) as run:
+                await end_standby(run, node, confirmed=restarted)
+        await self._wait_for_libvirt(node)
+        for note in notes(self._entry, Mark.PROMOTED, node):
+            await wait_for_promotions(backend, note.places, self._report)
+        for vm in shut_down_there(backend.cluster, self._entry, node):
+            undo = undo_of_shutdown(self._journal, backend.cluster, vm)
+            await self._change(start_there(vm, node, undo))
+        places = homes(self._entry, node)
+        if away_from(backend.cluster, places):
+            found = await examine_after_resync(backend, self._report)
+            await ReturnOfVMs(backend, places, restarted, found, self._move).run(self._report)
+
+    async def _move(self, moves: Sequence[Move]) -> None:
+        targets = {move.vm: move.node for move in moves}
+        async with self._supervise([commands.moves(targets)]) as run:
+            queue = MoveQueue(self._backend, moves, within(run))
+            self._on_queue(queue)
+            await queue.run(self._report)
+
+
+_PAUSED = {
+    Pause.BEFORE: "{0} is empty and in standby",
+    Pause.AFTER: "{0} is back, still in standby",
+}

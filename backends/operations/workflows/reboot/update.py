@@ -1,0 +1,144 @@
+"""Run the site's update command on an empty node, and follow its output."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from backends.aio.limits import stretch
+from backends.journal.store import JournalEntry
+from backends.model.errors import CommandFailed, NotPermitted, TimedOut, Unreachable, WorkflowFailed
+from backends.model.failures import cite
+from backends.model.findings import NO_ANSWER
+from backends.model.text import span_text
+from backends.model.update import (
+    CHUNK_BYTES,
+    UpdateReading,
+    UpdateState,
+    name_log,
+    parse_reading,
+    probe_update,
+    start_update,
+    to_plain_text,
+)
+from backends.operations.progress import Progress, Stage, TurnStep
+from backends.operations.sending.run import Run
+from backends.operations.workflows.reboot.journal import Mark, find_update_mark, notes, reboot_of
+from backends.operations.workflows.reboot.readiness import let_pass
+
+ANSWERS_WITHIN_S = 600.0
+"""An update may restart sshd or the network. The update itself has no time limit."""
+_ASK_EVERY_S = 2.0
+_REPORT_EVERY_S = 60.0
+
+
+def name_current_log(entry: JournalEntry, node: str) -> str:
+    """Return the log of the running or the next attempt. A new attempt begins only after the
+    operator has been told that the last one failed."""
+    failures = len(notes(entry, Mark.UPDATE_FAILED, node))
+    return name_log(reboot_of(entry).mark, node, failures + 1)
+
+
+class NodeUpdate:
+    """One attempt to update a node, which an earlier vmferry may have started."""
+
+    def __init__(self, run: Run, node: str) -> None:
+        self._run = run
+        self._node = node
+        self._log = name_current_log(run.entry, node)
+        self._offset_bytes = 0
+        self._unfinished_line = b""
+
+    async def run(self, require_ready: Callable[[], Awaitable[object]]) -> None:
+        """Return once the update has exited with 0. `require_ready` is awaited before it is
+        started. Raises `WorkflowFailed`, and what `Writer.send` raises."""
+        node, entry = self._node, self._run.entry
+        was_sent = find_update_mark(entry.notes, node) is Mark.UPDATING
+        if not was_sent or (await self._read()).state is UpdateState.ABSENT:
+            await require_ready()
+            await self._start()
+        last = await self._follow()
+        if last.exit_status == 0:
+            entry.note(Mark.UPDATED, self._log, node=node)
+            self._say(f"{node} is updated")
+            return
+        if last.state is UpdateState.ABSENT:
+            # No new attempt: the command to start this one may still be on its way.
+            raise WorkflowFailed(f"the update has not started on {node}")
+        entry.note(Mark.UPDATE_FAILED, self._log, node=node)
+        what = f"the update exited with {last.exit_status}"
+        if last.state is UpdateState.LOST:
+            what = "the update was cut off, and its result is not known"
+        raise WorkflowFailed(
+            f"{what}, so vmferry has not rebooted {node}", fix=f"read {self._log} on {node}"
+        )
+
+    async def _start(self) -> None:
+        node, entry = self._node, self._run.entry
+        command = start_update(node, reboot_of(entry).update, self._log)
+        entry.note(Mark.UPDATING, self._log, node=node)
+        try:
+            with suppress(Unreachable, TimedOut):  # The node will tell whether it has started.
+                await self._run.on_node(command, Stage.CHANGING)
+        except (CommandFailed, NotPermitted) as error:
+            entry.note(Mark.UPDATE_FAILED, self._log, node=node)
+            what = error.what.replace(command.name, "the command to start the update")
+            raise WorkflowFailed(what, fix=error.fix) from error
+
+    async def _follow(self) -> UpdateReading:
+        """Report the output until the update is over, and return the last reading."""
+        self._say(f"updating {self._node}")
+        printed_at = reported_at = self._run.cluster.taken_at
+        while True:
+            reading = await self._read()
+            self._report_output(reading)
+            if len(reading.output) == CHUNK_BYTES:
+                continue
+            if reading.state is not UpdateState.RUNNING:
+                return reading
+            now = self._run.cluster.taken_at
+            if reading.output:
+                if reported_at > printed_at:
+                    self._say(f"updating {self._node}")
+                printed_at = reported_at = now
+            elif now - reported_at >= _REPORT_EVERY_S:
+                reported_at = now
+                self._say(f"updating {self._node}, no output for {span_text(now - printed_at)}")
+            await let_pass(self._run.backend, _ASK_EVERY_S)
+
+    async def _read(self) -> UpdateReading:
+        """Ask the node until it answers. Raises `WorkflowFailed`."""
+        backend, node = self._run.backend, self._node
+        probe = probe_update(self._log, self._offset_bytes)
+        began, limit_s = backend.cluster.taken_at, stretch(ANSWERS_WITHIN_S)
+        was_silent = False
+        while True:
+            facts = await backend.collect(node, [probe])
+            result = facts.outputs.get(probe.name, NO_ANSWER)
+            if (reading := parse_reading(result)) is not None:
+                if was_silent:
+                    self._say(f"updating {node}")
+                return reading
+            if backend.cluster.taken_at - began > limit_s:
+                why = cite(facts.error or result.said) or "no answer in time"
+                raise WorkflowFailed(
+                    f"it is not known whether the update has ended ({why})",
+                    fix=f"look at the console of {node}, and at {self._log}",
+                )
+            if not was_silent:
+                was_silent = True
+                self._say(f"{node} does not answer; vmferry waits up to {span_text(limit_s)}")
+            await let_pass(backend, _ASK_EVERY_S)
+
+    def _report_output(self, reading: UpdateReading) -> None:
+        self._offset_bytes += len(reading.output)
+        lines = (self._unfinished_line + reading.output).split(b"\n")
+        self._unfinished_line = b""
+        is_writing = reading.state is UpdateState.RUNNING and bool(reading.output)
+        if is_writing or len(reading.output) == CHUNK_BYTES:
+            self._unfinished_line = lines.pop()[-CHUNK_BYTES:]
+        for text in filter(None, map(to_plain_text, lines)):
+            self._run.report(Progress("", Stage.CHANGING, text, node=self._node, is_output=True))
+
+    def _say(self, text: str) -> None:
+        self._run.report(Progress("", Stage.CHANGING, text, turn=TurnStep(self._node)))

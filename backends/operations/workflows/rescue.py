@@ -1,0 +1,186 @@
+"""Proposes to abort or guard a migration, or to recover a VM after a failed one."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from backends.analysis.moves.outcome import endangered
+from backends.analysis.op_history import failed_migration, runs_on_after_failure
+from backends.analysis.states import is_down
+from backends.journal.intents import RescueIntent
+from backends.model.cluster import VM, VMState
+from backends.model.errors import Refused
+from backends.model.replace import replace
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.spec import OperationSpec
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.ending import (
+    RescueMode,
+    finish_rescue,
+    is_own_maintenance,
+    is_stable,
+)
+from backends.operations.supervising.rescue.run import (
+    Causes,
+    effective_mode,
+    objection,
+    plan_rescue,
+    rescue,
+)
+
+
+class RescueTexts(Struct, frozen=True):
+    label: str
+    title: str
+    doing: str
+    meaning: str
+
+
+_ABORT = RescueTexts(
+    "Abort migration",
+    "Abort the migration of {vm}",
+    "aborting the migration of {vm}",
+    "This aborts the migration. The guest keeps running on {source}, and is not restarted.",
+)
+RESCUE_TEXTS = {
+    RescueMode.ABORT: _ABORT,
+    RescueMode.CUT: replace(
+        _ABORT, meaning="This aborts the migration. {vm} is guarded, and keeps running on {source}."
+    ),
+    RescueMode.GUARD: RescueTexts(
+        "Guard",
+        "Guard the migration of {vm}",
+        "guarding the migration of {vm}",
+        "{vm} stays in maintenance mode until the migration has ended. After the timeout the "
+        "migration may still finish or stop; the guest is not restarted in either case.",
+    ),
+    RescueMode.RECOVER: RescueTexts(
+        "Recover",
+        "Recover {vm}",
+        "recovering {vm}",
+        "The migration of {vm} failed, but its guest still runs on {source}. This clears the "
+        "failure without restarting the guest.",
+    ),
+}
+
+
+_DEAD = "The guest of {vm} has ended. This hands the VM back to Pacemaker, which starts it."
+_LEFT = (
+    "{vm} was left in maintenance mode. This finds out where its guest runs, and hands the VM "
+    "back to Pacemaker without restarting it."
+)
+
+
+class Rescue(Struct, frozen=True):
+    mode: RescueMode
+    source: str | None
+    target: str | None
+    endangered: tuple[str, ...]
+    """Other migrating VMs, whose guests any change of the configuration may restart."""
+    shown: Causes = ()
+    """The only constraints that the rescue may remove."""
+
+
+def abort_or_recover(vm: VM) -> RescueMode:
+    """Return `RECOVER` for a blocked or failed VM, otherwise `ABORT`."""
+    return RescueMode.RECOVER if vm.state in (VMState.BLOCKED, VMState.FAILED) else RescueMode.ABORT
+
+
+def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
+    mode = effective_mode(context.journal, context.backend.cluster, vm, mode)
+    reason = objection(context.backend, vm, mode)
+    # A second guard would save the maintenance mode of the first one as the state to restore.
+    if reason is None and mode is RescueMode.GUARD and vm.maintenance:
+        return f"{vm.id} is already guarded: it is in maintenance mode"
+    return reason
+
+
+async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Proposal[Rescue]:
+    """Propose an abort, a guard or a recovery. A timeout may be running, so the nodes are examined
+    only if other guests stop. Raises `Unknown` and `Refused`."""
+    cluster = context.backend.cluster
+    vm, migration = require_vm(cluster, name), cluster.migration(name)
+    if reason := why_no_rescue(context, vm, mode):
+        raise Refused(reason, where=name, fix="nothing was changed")
+    mode = effective_mode(context.journal, cluster, vm, mode)
+    plan = await plan_rescue(context.backend, vm, mode)
+    texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
+    source, target = (migration.source, migration.target) if migration else (vm.node, None)
+    meaning = texts.meaning.format(vm=name, source=runs_on_after_failure(vm) or source)
+    should_run = bool(vm.nodes) or is_down(vm)
+    is_dead = mode is RescueMode.RECOVER and should_run and await has_died(context.backend, vm)
+    if is_dead:
+        meaning = _DEAD.format(vm=name)
+    elif mode is RescueMode.RECOVER and failed_migration(vm) is None:
+        meaning = _LEFT.format(vm=name)
+    on_source = tuple(command for command in plan.commands if command.node)
+    draft = Proposal(
+        context=context,
+        plan=Rescue(mode, source, target, others, plan.shown),
+        run=_run,
+        name=name,
+        title=texts.title.format(vm=name),
+        label=texts.label,
+        doing=texts.doing.format(vm=name),
+        commands=plan.commands,
+        main_commands=on_source or plan.commands[:1],
+        effects=(
+            Remark(meaning, Level.CAUTION if is_dead else Level.GOOD),
+            *(
+                Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
+                for other in plan.stopped
+            ),
+        ),
+        warnings=tuple(
+            f"{other} is migrating to a node where it ran before: this may restart its guest. If "
+            "you can, wait until it has arrived"
+            for other in others
+        ),
+        steps=tuple(command.purpose for command in plan.commands),
+        is_urgent=True,
+        refusal=plan.objection,
+        stopped=(*others, *plan.stopped),
+        dead=(name,) if is_dead else (),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: Proposal[Rescue], run: Run) -> None:
+    for other in endangered(run.cluster, proposal.name):
+        if other not in proposal.stopped:
+            what = f"{other} has begun to migrate, and a change now could restart its guest"
+            raise Refused(what, fix="review the new plan; nothing was changed")
+    await rescue(
+        run,
+        proposal.name,
+        proposal.plan.mode,
+        (*proposal.stopped, *proposal.dead),
+        shown=proposal.plan.shown,
+    )
+
+
+def _describe(intent: RescueIntent) -> str:
+    way, node = (
+        ("on", intent.source) if intent.kind == RescueMode.RECOVER else ("to", intent.target)
+    )
+    doing = RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)
+    return f"{doing} {way} {node}" if node else doing
+
+
+async def _finish(run: Run, intent: RescueIntent) -> None:
+    """Finish an interrupted rescue. Only close the entry if the VM is stable and no longer held by
+    this rescue."""
+    vm = require_vm(run.cluster, intent.vm)
+    is_held = vm.maintenance and is_own_maintenance(run, vm.id)
+    if is_held or not is_stable(vm) or run.cluster.migration(vm.id):
+        await finish_rescue(run, intent)
+    else:
+        run.entry.close("nothing left to do")
+        run.say(Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do")
+
+
+RESCUE = OperationSpec(RescueIntent, _describe, _finish, resumes_unsent=False)

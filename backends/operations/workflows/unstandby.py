@@ -1,0 +1,173 @@
+"""End the standby of a node."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Sequence
+
+from backends.aio.limits import stretch
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.preconditions import ending_standby, standby_unended
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.intents import UnstandbyIntent
+from backends.model.audit import PlannedMoves
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import complete
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Context,
+    Proposal,
+    Remark,
+    describe_actions,
+)
+from backends.operations.planning.spec import OperationSpec, Order
+from backends.operations.progress import Stage
+from backends.operations.sending.marks import why_reserved
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import why_unpredictable
+from backends.operations.states import require_node, settled
+from backends.operations.workflows.former_vms import FormerVMs, find_former_vms
+
+NOTICED_WITHIN_S = 30.0
+
+
+async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
+    """Its plan: the former VMs that do not come back by themselves. Raises what
+    `require_endable` raises."""
+    cluster = context.backend.cluster
+    require_endable(cluster, node)
+    if reason := why_reserved(require_node(cluster, node)):
+        raise Refused(reason)
+    command = ending_standby(require_node(cluster, node))
+    actions = await predict_end_of_standby(context.backend, node)
+    returning = {action.resource for action in actions}
+    former = await find_former_vms(context, node)
+    staying = tuple(vm for vm in former.away if vm not in returning)
+    draft = Proposal(
+        context=context,
+        plan=replace(former, away=staying),
+        run=_run,
+        goal=lambda now: [f"{node} is in standby again"] * require_node(now, node).standby,
+        name=node,
+        title=f"End the standby of {node}",
+        label="End standby",
+        has_checklist=True,
+        doing=f"ending the standby of {node}",
+        commands=with_history_cleared([command], cluster, actions),
+        main_commands=(command,),
+        actions=actions,
+        audited=PlannedMoves({}, (command,)),
+        version=cluster.version,
+        refusal=why_unpredictable(cluster, actions),
+        effects=(
+            *describe_actions(cluster, actions),
+            *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
+        ),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: AnyProposal, run: Run) -> None:
+    await end_standby(run, proposal.name, confirmed=proposal.stopped)
+
+
+async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:
+    """What Pacemaker would do by itself after the end of the standby."""
+    return await predict_side_effects(
+        backend, [ending_standby(require_node(backend.cluster, node))]
+    )
+
+
+async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -> None:
+    """End the standby of a node. `confirmed`: the VMs whose restart the operator has confirmed.
+
+    Raises `Unknown`; `Refused` before anything was sent; `WorkflowFailed` afterwards.
+    """
+    if run.cluster.migrations:
+        await run.wait_for_migrations()
+    backend, cluster = run.backend, run.cluster
+    require_endable(cluster, node)
+    predicted = await predict_end_of_standby(backend, node)
+    if stopped := _unconfirmed_stops(cluster, predicted, confirmed):
+        raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
+    needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
+    await run.require_permission(needed)
+    intent = UnstandbyIntent(node=node, confirmed=tuple(confirmed))
+    with run.begin(intent) as part:
+        await finish_end_standby(part.allowing(confirmed), intent)
+
+
+def require_endable(cluster: Cluster, node: str) -> None:
+    """Raises `Unknown` or `Refused` if the standby of this node cannot be ended now."""
+    known = require_node(cluster, node)
+    if not known.standby:
+        raise Refused("it is not in standby", where=node)
+    if any((each.node, each.status) == (node, "pending") for each in cluster.fencing):
+        raise Refused("it is being fenced", where=node, fix="wait until that has ended")
+    if reason := standby_unended(cluster, known):
+        raise Refused(reason.reason, fix=reason.fix)
+    if leaving := [each.vm for each in cluster.migrations if each.source == node]:
+        raise Refused(
+            f"a migration from there is running ({', '.join(leaving)}), and the end of the standby "
+            "could restart its guest",
+            fix="wait until it has ended",
+            where=node,
+        )
+
+
+def _unconfirmed_stops(
+    cluster: Cluster, predicted: Sequence[Action], confirmed: Collection[str]
+) -> str:
+    """The names of the VMs whose guests would be stopped without a confirmation."""
+    return ", ".join(sorted(set(stopped_guests(cluster, predicted)) - set(confirmed)))
+
+
+async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
+    """End the standby if it has not ended yet, and wait for the VMs that go back by themselves.
+
+    A later run does not begin a restart that was confirmed, since whoever confirmed it may be gone.
+    Raises `WorkflowFailed` if the end of the standby would cause such a restart, or if a VM that
+    goes back by itself cannot be prepared for that.
+    """
+    node = intent.node
+
+    def list_commands(cluster: Cluster) -> list[Command]:
+        known = cluster.node(node)
+        return [ending_standby(known)] if known is not None and known.standby else []
+
+    try:
+        actions = await run.change(list_commands, Stage.MOVING)
+    except Refused as error:
+        run.entry.close("its standby was not ended")
+        raise WorkflowFailed(
+            f"it stays in standby: {error.what}",
+            where=node,
+            fix="try again to end the standby, and review the new plan",
+        ) from error
+    if not await run.until(lambda now: not list_commands(now), within_s=NOTICED_WITHIN_S):
+        raise WorkflowFailed(
+            f"it is still in standby {stretch(NOTICED_WITHIN_S):.0f} s after the command to end it",
+            where=node,
+            fix=f"check what keeps it there: crm_standby --node {shlex.quote(node)} --query",
+        )
+    if starting := sorted({action.primitive for action in actions}):
+        run.say(Stage.FOLLOWING, f"waiting for {some_of(starting)}")
+    await settled(run.backend, {action.resource for action in actions})
+    await run.wait_for_migrations()
+    run.entry.close("taken back")
+    run.say(Stage.DONE, f"{node} is out of standby")
+
+
+UNSTANDBY = OperationSpec(
+    UnstandbyIntent,
+    lambda intent: f"ending the standby of {intent.node}",
+    finish_end_standby,
+    Order.NODES,
+    undo="evacuate the node again instead",
+)
