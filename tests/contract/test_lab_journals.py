@@ -21,8 +21,8 @@ from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.sending.marks import new_owner
-from backends.operations.workflows.power.start import propose_start
-from backends.operations.workflows.power.start_plan import StartOptions
+from backends.operations.workflows.power.start.plan import StartOptions
+from backends.operations.workflows.power.start.proposal import propose_start
 from backends.operations.workflows.reboot.proposal import propose_rest
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.overrides import as_records

@@ -17,8 +17,8 @@ from backends.operations.progress import Stage
 from backends.operations.supervising.rescue.jobs import abort_job
 from backends.operations.supervising.rescue.run import make_intent
 from backends.operations.workflows.change.run import _prove
-from backends.operations.workflows.power.obstacles import survey_nodes
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power.deadline.timetable import make_timetable
+from backends.operations.workflows.power.shutdown.node_survey import survey_nodes
 from simulation.search import run
 from simulation.trial import Case
 from simulation.witness import BLIND_S
@@ -166,8 +166,8 @@ FAULTS_WITH_A_CASE = {
     ),
     "a shutdown does not wait for the guests": (
         {
-            "operations.workflows.power.careful._stop": _stop_without_waiting,
-            "operations.workflows.power.careful._require_no_guests": lambda run: survey_nodes(
+            "operations.workflows.power.shutdown.run._stop": _stop_without_waiting,
+            "operations.workflows.power.shutdown.run._require_no_guests": lambda run: survey_nodes(
                 run.backend
             ),
         },
@@ -322,7 +322,7 @@ FAULTS_IN_A_POWER_CUT = {
         ["db was ended without a shutdown", "app1 was ended without a shutdown"],
     ),
     "the shutdown sees no guests": (
-        {f"{_DEADLINE}.sights.list_guests": lambda _: ()},
+        {f"{_DEADLINE}.domain_states.list_guests": lambda _: ()},
         "0 within-obstacles",
         ["scratch ran without its storage"],
     ),
@@ -342,19 +342,19 @@ FAULTS_IN_A_POWER_CUT = {
         ["bravo was fenced"],
     ),
     "the start does not wait for the last node": (
-        {"operations.workflows.power.at_boot.is_past_waiting": lambda _: True},
+        {"operations.workflows.power.start.at_boot.is_past_waiting": lambda _: True},
         "0 at-boot",
         ["bravo was fenced"],
     ),
     "the VMs start before their storage": (
         {
-            "operations.workflows.power.start_run._Start._start_services": _nothing,
+            "operations.workflows.power.start.run._Start._start_services": _nothing,
         },
         "0 at-boot",
         ["web1 ran without its storage"],
     ),
     "the start leaves the VMs to an operator": (
-        {"operations.workflows.power.at_boot.has_automatic_resources": lambda _: False},
+        {"operations.workflows.power.start.at_boot.has_automatic_resources": lambda _: False},
         "0 at-boot",
         ["web1 does not run after the power has returned"],
     ),

@@ -16,8 +16,8 @@ from backends.clusters.simulated.state import Stage
 from backends.clusters.simulated.world import TICK_S
 from backends.doctor.checks.storage import sanlock
 from backends.model.plan import ActionKind
-from backends.operations.workflows.power.obstacles import survey_nodes
-from backends.operations.workflows.power.readiness import plan_batches
+from backends.operations.workflows.power.shutdown.node_survey import survey_nodes
+from backends.operations.workflows.power.start.readiness import plan_batches
 from simulation import clusters, trial
 from simulation.processes import Operator, Process, own_machines
 from simulation.trial import EPOCH

@@ -6,11 +6,11 @@ from backends.analysis.health.power import START_KEY
 from backends.analysis.power.state import list_hosts, observe_power
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.readiness import list_expected_nodes, list_outside
-from backends.operations.workflows.power.shutdown import propose_shutdown
-from backends.operations.workflows.power.start import propose_start
-from backends.operations.workflows.power.start_plan import StartOptions
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
+from backends.operations.workflows.power.start.plan import StartOptions
+from backends.operations.workflows.power.start.proposal import propose_start
+from backends.operations.workflows.power.start.readiness import list_expected_nodes, list_outside
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import Choices, Confirmation
 from tui.dialogs.proposal import proposal_dialog

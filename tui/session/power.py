@@ -14,7 +14,7 @@ from backends.model.power import Power, PowerState
 from backends.model.replace import replace
 from backends.model.text import duration_text
 from backends.operations.planning.proposal import AnyProposal
-from backends.operations.workflows.power.readiness import list_expected_nodes, list_outside
+from backends.operations.workflows.power.start.readiness import list_expected_nodes, list_outside
 from tui.session.checklist import list_nodes
 from tui.session.runner import ActionRunner, RunningAction, running_action
 from widgets.bars.tasks import Task

@@ -6,6 +6,7 @@ import pytest
 
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.replace import replace
+from backends.operations.workflows.power.deadline.domain_states import Sight
 from backends.operations.workflows.power.deadline.policy import (
     Situation,
     list_due_commands,
@@ -13,8 +14,7 @@ from backends.operations.workflows.power.deadline.policy import (
     list_running,
     list_vms_to_disable,
 )
-from backends.operations.workflows.power.deadline.sights import Sight
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power.deadline.timetable import make_timetable
 
 TIMES = make_timetable(300)
 NODES = tuple(Node(name, name, NodeState.ONLINE) for name in ("alpha", "bravo"))

@@ -9,7 +9,8 @@ from backends.model.effects import meta_changed_by
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.shutdown import SHUTDOWN, NodeMark, ResourceMark, Shutdown
-from backends.operations.workflows.power import edits, nodes, readiness
+from backends.operations.workflows.power import edits, nodes
+from backends.operations.workflows.power.start import readiness
 from support.operations.states import (
     BLOCKED,
     HEALTHY,

@@ -13,8 +13,8 @@ from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
-from backends.operations.workflows.power.options import POWER_OFF, Depth, ShutdownOptions
-from backends.operations.workflows.power.shutdown import propose_shutdown
+from backends.operations.workflows.power.shutdown.options import POWER_OFF, Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.rehearsal import rehearse, require_success, shutdown_document

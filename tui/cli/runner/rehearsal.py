@@ -8,9 +8,9 @@ from backends.model.errors import NotPermitted, Refused
 from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.planning.proposal import Level, Remark
-from backends.operations.workflows.power.course import ShutdownPlan
-from backends.operations.workflows.power.reach import Kind, Obstacle
-from backends.operations.workflows.power.shutdown import (
+from backends.operations.workflows.power.shutdown.obstacles import Kind, Obstacle
+from backends.operations.workflows.power.shutdown.plan import ShutdownPlan
+from backends.operations.workflows.power.shutdown.proposal import (
     ShutdownProposal,
     add_obstacles,
     list_losses,

@@ -23,9 +23,9 @@ from backends.model.update import start_update
 from backends.operations.checks.census import DOMAINS, PROCESSES
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent
-from backends.operations.workflows.power.obstacles import DLM, survey_nodes
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.shutdown import propose_shutdown
+from backends.operations.workflows.power.shutdown.node_survey import DLM, survey_nodes
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from backends.operations.workflows.reboot.boot_id import BOOT_ID
 from support.operations.states import (
     MIGRATE,

@@ -11,10 +11,10 @@ from backends.model.replace import replace
 from backends.model.shutdown import SHUTDOWN, ResourceMark, Stamp
 from backends.operations.checks.census import DOMAINS
 from backends.operations.workflows.power.edits import list_homes
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.shutdown import propose_shutdown
-from backends.operations.workflows.power.start import propose_start
-from backends.operations.workflows.power.start_plan import StartOptions
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
+from backends.operations.workflows.power.start.plan import StartOptions
+from backends.operations.workflows.power.start.proposal import propose_start
 from support.operations.scene import typed
 from support.operations.states import NO_LIBVIRT, with_node
 from support.storage.replicas import on_drbd, split

@@ -31,8 +31,8 @@ from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.failback import find_returns
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.move.start import can_run_together
-from backends.operations.workflows.power.options import ShutdownOptions
-from backends.operations.workflows.power.shutdown import propose_shutdown
+from backends.operations.workflows.power.shutdown.options import ShutdownOptions
+from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from backends.operations.workflows.reboot.failback import ReturnOfVMs
 from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.acts import confirm, make_change, move, next_start, planned_move

@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from backends.model.errors import VmferryError
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power.deadline.timetable import make_timetable
 
 TICK_S = 0.25
 

@@ -10,7 +10,7 @@ from backends.model import commands
 from backends.model.findings import NO_ANSWER
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.workflows.power.obstacles import list_mounts_without_sanlock
+from backends.operations.workflows.power.shutdown.node_survey import list_mounts_without_sanlock
 
 _LOCKSPACE = re.compile(r"^s ([^:]*:\d+:(/.*):\d+)", re.MULTILINE)
 

@@ -11,8 +11,8 @@ from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
 from backends.model.daemons import MONOLITHIC
 from backends.model.plan import Command
 from backends.operations.workflows.power import edits
-from backends.operations.workflows.power.deadline.sights import RUNNING, Sight
-from backends.operations.workflows.power.timetable import Timetable
+from backends.operations.workflows.power.deadline.domain_states import RUNNING, Sight
+from backends.operations.workflows.power.deadline.timetable import Timetable
 
 HEAD_START_S = 4.0
 """The resource agent goes first, because it may save the guest or its definition."""

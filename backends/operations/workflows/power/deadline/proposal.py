@@ -7,12 +7,12 @@ from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.planning.proposal import Context, Level, Proposal, Remark
 from backends.operations.sending.run import Run
-from backends.operations.workflows.power.course import ShutdownPlan
 from backends.operations.workflows.power.deadline.clock import Clock, attempt
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.run import TimedShutdown
-from backends.operations.workflows.power.options import ShutdownOptions
-from backends.operations.workflows.power.shutdown import draft_shutdown, propose_shutdown
+from backends.operations.workflows.power.shutdown.options import ShutdownOptions
+from backends.operations.workflows.power.shutdown.plan import ShutdownPlan
+from backends.operations.workflows.power.shutdown.proposal import draft_shutdown, propose_shutdown
 
 _UNATTENDED_PLAN_S = 3.0
 """The run does not need the plan, and its time is taken from the guests."""

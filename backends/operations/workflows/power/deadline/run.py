@@ -26,15 +26,15 @@ from backends.operations.sending.run import Run
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.deadline import policy
 from backends.operations.workflows.power.deadline.clock import Clock, attempt
-from backends.operations.workflows.power.deadline.guests import Guests
+from backends.operations.workflows.power.deadline.guest_stopper import Guests
 from backends.operations.workflows.power.deadline.leases import leave_lockspaces
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.protection import (
     list_failure_probes,
     list_spent_records,
 )
-from backends.operations.workflows.power.obstacles import DLM
-from backends.operations.workflows.power.options import POWER_OFF, Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.node_survey import DLM
+from backends.operations.workflows.power.shutdown.options import POWER_OFF, Depth, ShutdownOptions
 from backends.operations.workflows.reboot.boot_id import BOOT_ID, boot_id
 
 _RETRY_AFTER_S = 1.0

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from backends.model.cluster import Cluster
 from backends.model.shutdown import START_CLUSTER
 from backends.operations.workflows.power.nodes import list_members
-from backends.operations.workflows.power.readiness import has_quorum
+from backends.operations.workflows.power.start.readiness import has_quorum
 
 NOT_SHUT_DOWN = "the cluster is not shut down"
 

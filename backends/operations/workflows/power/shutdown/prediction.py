@@ -10,13 +10,14 @@ from backends.model.cluster import Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.text import some_of, span_text
-from backends.operations.workflows.power import checks, edits
-from backends.operations.workflows.power.duration import Duration
-from backends.operations.workflows.power.guests import can_resume
-from backends.operations.workflows.power.obstacles import Survey
-from backends.operations.workflows.power.options import ShutdownOptions
-from backends.operations.workflows.power.reach import Kind, Obstacle
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power import edits
+from backends.operations.workflows.power.deadline.timetable import make_timetable
+from backends.operations.workflows.power.shutdown import preconditions
+from backends.operations.workflows.power.shutdown.duration import Duration
+from backends.operations.workflows.power.shutdown.guests import can_resume
+from backends.operations.workflows.power.shutdown.node_survey import Survey
+from backends.operations.workflows.power.shutdown.obstacles import Kind, Obstacle
+from backends.operations.workflows.power.shutdown.options import ShutdownOptions
 
 _DLM_AGENTS = (":controld", ":Filesystem", ":lvmlockd", ":clvm", ":LVM-activate")
 """Their stop may release a lockspace."""
@@ -39,16 +40,16 @@ def list_obstacles(cluster: Cluster, survey: Survey, options: ShutdownOptions) -
     """Return the obstacles that can be told without the scheduler."""
     vms = [vm.id for vm in cluster.vms if edits.why_unstoppable(cluster, vm)]
     services = [each for each in edits.list_services(cluster) if each.roles]
-    staying = [*vms, *(each.id for each in services if checks.why_service_stays(each))]
+    staying = [*vms, *(each.id for each in services if preconditions.why_service_stays(each))]
     may_release_dlm = any(each.agent.endswith(_DLM_AGENTS) for each in services)
     found = (
         # The cluster's maintenance mode is one obstacle, not one for each resource.
-        *checks.describe_active(cluster, () if cluster.maintenance else staying),
+        *preconditions.describe_active(cluster, () if cluster.maintenance else staying),
         *survey.other_guests,
         *survey.leases,
         *(() if may_release_dlm else survey.lockspaces),
-        *checks.list_servers(survey, options),
-        *map(checks.describe_update, survey.updating),
+        *preconditions.list_servers(survey, options),
+        *map(preconditions.describe_update, survey.updating),
         *_list_handled(cluster, survey, options),
     )
     return [each for each in found if each.concerns(options.depth)]

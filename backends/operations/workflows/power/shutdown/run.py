@@ -18,7 +18,17 @@ from backends.operations.sending.run import Run
 from backends.operations.states import is_calm
 from backends.operations.supervising.journal import supervise
 from backends.operations.workflows.power import edits, nodes
-from backends.operations.workflows.power.checks import (
+from backends.operations.workflows.power.deadline.domain_states import list_destroyed
+from backends.operations.workflows.power.journal import journaled
+from backends.operations.workflows.power.shutdown.guests import list_forced, plan_resume
+from backends.operations.workflows.power.shutdown.node_survey import (
+    Survey,
+    list_still_updating,
+    survey_nodes,
+)
+from backends.operations.workflows.power.shutdown.obstacles import EarlyEnd, Obstacle
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.preconditions import (
     describe_active,
     describe_update,
     list_active_services,
@@ -27,12 +37,6 @@ from backends.operations.workflows.power.checks import (
     why_harmful,
     why_not_now,
 )
-from backends.operations.workflows.power.deadline.sights import list_destroyed
-from backends.operations.workflows.power.guests import list_forced, plan_resume
-from backends.operations.workflows.power.journal import journaled
-from backends.operations.workflows.power.obstacles import Survey, list_still_updating, survey_nodes
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.reach import EarlyEnd, Obstacle
 
 OVERTAKEN = "another shutdown may be ahead of this one; if the nodes stay on, repeat the shutdown"
 """The advice if Pacemaker ends meanwhile. Starting it, as is usual, could fence a node."""

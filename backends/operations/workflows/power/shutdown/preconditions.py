@@ -10,9 +10,9 @@ from backends.model.plan import Action, ActionKind
 from backends.model.resources import Resource
 from backends.model.text import some_of
 from backends.operations.workflows.power import edits
-from backends.operations.workflows.power.obstacles import Survey
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.reach import Kind, Obstacle
+from backends.operations.workflows.power.shutdown.node_survey import Survey
+from backends.operations.workflows.power.shutdown.obstacles import Kind, Obstacle
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
 
 
 def list_servers(survey: Survey, options: ShutdownOptions) -> Sequence[Obstacle]:

@@ -11,12 +11,17 @@ from backends.model.cluster import Cluster
 from backends.model.plan import Command
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.planning.proposal import Level, Remark
-from backends.operations.workflows.power.checks import list_active_services
-from backends.operations.workflows.power.duration import Duration
-from backends.operations.workflows.power.obstacles import Survey
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.reach import EarlyEnd, Kind, Obstacle, find_early_end
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power.deadline.timetable import make_timetable
+from backends.operations.workflows.power.shutdown.duration import Duration
+from backends.operations.workflows.power.shutdown.node_survey import Survey
+from backends.operations.workflows.power.shutdown.obstacles import (
+    EarlyEnd,
+    Kind,
+    Obstacle,
+    find_early_end,
+)
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.preconditions import list_active_services
 
 
 class ShutdownPlan(Struct, frozen=True):

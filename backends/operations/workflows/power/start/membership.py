@@ -13,7 +13,8 @@ from backends.model.replace import replace
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.workflows.power import at_boot, nodes, readiness
+from backends.operations.workflows.power import nodes
+from backends.operations.workflows.power.start import at_boot, readiness
 from backends.operations.workflows.reboot.boot_id import boot_ids
 
 FindMissing = Callable[[], Awaitable[list[str]]]

@@ -7,7 +7,7 @@ from enum import IntEnum, StrEnum, auto
 
 from msgspec import Struct
 
-from backends.operations.workflows.power.options import Depth
+from backends.operations.workflows.power.shutdown.options import Depth
 
 
 class EarlyEnd(IntEnum):

@@ -19,16 +19,23 @@ from backends.operations.planning.completion import complete
 from backends.operations.planning.proposal import Context, Proposal, Remark
 from backends.operations.sending.marks import new_owner
 from backends.operations.sending.run import Run
-from backends.operations.workflows.power import checks, course, edits, foresight, nodes
-from backends.operations.workflows.power.careful import OVERTAKEN, shut_down_carefully
-from backends.operations.workflows.power.course import ShutdownPlan
+from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.deadline.policy import is_cut_off
-from backends.operations.workflows.power.duration import estimate_duration
-from backends.operations.workflows.power.guests import plan_resume
 from backends.operations.workflows.power.journal import DOING
-from backends.operations.workflows.power.obstacles import Survey, survey_nodes
-from backends.operations.workflows.power.options import Depth, ShutdownOptions
-from backends.operations.workflows.power.reach import EarlyEnd, Kind, Obstacle
+from backends.operations.workflows.power.shutdown import preconditions, prediction
+from backends.operations.workflows.power.shutdown.duration import estimate_duration
+from backends.operations.workflows.power.shutdown.guests import plan_resume
+from backends.operations.workflows.power.shutdown.node_survey import Survey, survey_nodes
+from backends.operations.workflows.power.shutdown.obstacles import EarlyEnd, Kind, Obstacle
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.plan import (
+    ShutdownPlan,
+    describe_steps,
+    describe_time,
+    describe_unhandled,
+    list_warnings,
+)
+from backends.operations.workflows.power.shutdown.run import OVERTAKEN, shut_down_carefully
 
 ShutdownProposal = Proposal[ShutdownPlan]
 _STEPS_AS_NEEDED = (
@@ -64,7 +71,7 @@ def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
 
 
 def add_obstacles(plan: ShutdownPlan, obstacles: Iterable[Obstacle]) -> ShutdownPlan:
-    added = foresight.apply_deadline(obstacles, plan.options)
+    added = prediction.apply_deadline(obstacles, plan.options)
     return replace(plan, obstacles=(*plan.obstacles, *added))
 
 
@@ -73,7 +80,7 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
     survey = await survey_nodes(backend)
     cluster = backend.cluster
     draft = draft_shutdown(context, ShutdownPlan(options, bool(survey.servers)))
-    plan = add_obstacles(draft.plan, foresight.list_obstacles(cluster, survey, options))
+    plan = add_obstacles(draft.plan, prediction.list_obstacles(cluster, survey, options))
     plan, actions = await _plan_stops(backend, cluster, plan)
     if plan.early_end is EarlyEnd.REFUSED:
         return replace(draft, plan=plan, refusal=plan.obstacles[-1].text)
@@ -82,8 +89,8 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
     order, own = await _order_power_offs(backend, survey, plan)
     later = _plan_later_steps(cluster, survey, plan, order)
     plan = replace(plan, commands=(*plan_resume(cluster).values(), *plan.commands, *later))
-    steps = course.describe_steps(cluster, survey, plan, order, has_guests=bool(stopped))
-    warnings = [*course.list_warnings(cluster, plan, stopped)]
+    steps = describe_steps(cluster, survey, plan, order, has_guests=bool(stopped))
+    warnings = [*list_warnings(cluster, plan, stopped)]
     if own is not None:
         warnings.append(f"vmferry runs on {own}, and will end when it powers that node off last")
     draft = replace(
@@ -94,8 +101,8 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
         stopped=stopped,
         requested=stopped,
         rows=tuple(_list_rows(cluster, survey, plan, stopped)),
-        effects=(*course.describe_unhandled(plan), *map(Remark, steps)),
-        forecast=tuple(course.describe_time(plan)),
+        effects=(*describe_unhandled(plan), *map(Remark, steps)),
+        forecast=tuple(describe_time(plan)),
         warnings=tuple(warnings),
         steps=() if options.within_s is None else _STEPS_AS_NEEDED,
     )
@@ -133,7 +140,7 @@ async def _plan_stops(
     writes = edits.stop_vms(cluster, owner, until=until, starts_by_itself=by_itself)
     if depth >= Depth.STORAGE:
         writes += edits.stop_services(cluster, owner, until=until, starts_by_itself=by_itself)
-    if obstacle := checks.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
+    if obstacle := preconditions.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
         plan = add_obstacles(plan, [obstacle])
         if (
             plan.early_end is EarlyEnd.REFUSED
@@ -142,11 +149,11 @@ async def _plan_stops(
         ):
             return replace(plan, can_write=False), ()
     actions = await predict_side_effects(backend, writes) if writes else ()
-    blocked = foresight.list_blocked(cluster, actions, plan.obstacles)
+    blocked = prediction.list_blocked(cluster, actions, plan.obstacles)
     plan = add_obstacles(plan, (each for each in blocked if each.concerns(plan.options.depth)))
     if plan.attempts < Depth.STORAGE <= depth:
         return await _plan_stops(backend, cluster, plan)  # A blocked VM keeps the storage.
-    if why := checks.why_harmful(cluster, actions):
+    if why := preconditions.why_harmful(cluster, actions):
         plan = add_obstacles(plan, [Obstacle(Kind.HARMFUL_STOP, why)])
     return replace(plan, commands=writes), actions
 
@@ -181,7 +188,9 @@ async def _add_duration(
     services = {each.id: dict(each.roles) for each in edits.list_services(cluster) if each.roles}
     cib = await backend.configuration()
     duration = await run_in_thread(estimate_duration, cib, cluster, guests, services)
-    return add_obstacles(replace(plan, duration=duration), foresight.judge_time(duration, within_s))
+    return add_obstacles(
+        replace(plan, duration=duration), prediction.judge_time(duration, within_s)
+    )
 
 
 def _list_left_on(plan: ShutdownPlan, *kinds: Kind) -> set[str]:

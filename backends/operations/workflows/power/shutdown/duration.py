@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec import Struct
 
 from backends.model.cluster import Cluster
-from backends.operations.workflows.power.options import Depth
-from backends.operations.workflows.power.timetable import make_timetable
+from backends.operations.workflows.power.deadline.timetable import make_timetable
+from backends.operations.workflows.power.shutdown.options import Depth
 from backends.pacemaker.cib.dependencies import order_pairs, read_dependencies
 from backends.pacemaker.cib.locations import members_of
 from backends.pacemaker.config.nvpairs import score_of

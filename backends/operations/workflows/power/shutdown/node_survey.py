@@ -17,7 +17,7 @@ from backends.model.shutdown import NodeMark
 from backends.model.text import all_of, some_of
 from backends.model.update import is_update_process
 from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
-from backends.operations.workflows.power.reach import Kind, Obstacle
+from backends.operations.workflows.power.shutdown.obstacles import Kind, Obstacle
 from backends.pacemaker.cib.dependencies import read_dependencies
 from backends.pacemaker.cib.locations import members_of
 from backends.pacemaker.config.resolver import ResolvedConfig

@@ -18,9 +18,10 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
 from backends.operations.planning.proposal import Context, Proposal, Remark
 from backends.operations.planning.sizes import read_sizes
-from backends.operations.workflows.power import at_boot, edits, nodes, readiness, start_nodes
+from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import DOING
-from backends.operations.workflows.power.start_plan import (
+from backends.operations.workflows.power.start import at_boot, membership, readiness
+from backends.operations.workflows.power.start.plan import (
     IN_MAINTENANCE,
     KIND,
     StartOptions,
@@ -30,7 +31,7 @@ from backends.operations.workflows.power.start_plan import (
     list_due,
     list_shutdowns,
 )
-from backends.operations.workflows.power.start_run import run_start
+from backends.operations.workflows.power.start.run import run_start
 
 
 async def propose_start(context: Context, options: StartOptions) -> Proposal[StartPlan]:
@@ -84,7 +85,7 @@ async def _propose(
     planned = chain(
         *nodes.plan_start(cluster, readiness.list_outside(cluster, plan.nodes)),
         nodes.plan_enabling(cluster, plan.nodes),
-        start_nodes.unmark(plan.nodes, cluster),
+        membership.unmark(plan.nodes, cluster),
         edits.start_services(cluster, plan.reserved),
         *(edits.start_vms(batch, cluster) for batch in batches),
         (commands.start_domain(*each) for each in list_domains(cluster, plan.nodes)),

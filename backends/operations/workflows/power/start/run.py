@@ -29,12 +29,12 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Check, Run
 from backends.operations.states import is_calm, settled
 from backends.operations.supervising.journal import supervise
-from backends.operations.workflows.power import at_boot, edits, nodes, readiness, start_nodes
-from backends.operations.workflows.power.disks import find_start_faults
+from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import journaled
-from backends.operations.workflows.power.leftovers import revert_leftovers
-from backends.operations.workflows.power.start_domains import start_domain
-from backends.operations.workflows.power.start_plan import (
+from backends.operations.workflows.power.start import at_boot, membership, readiness
+from backends.operations.workflows.power.start.disks import find_start_faults
+from backends.operations.workflows.power.start.leftovers import revert_leftovers
+from backends.operations.workflows.power.start.plan import (
     IN_MAINTENANCE,
     KIND,
     UP,
@@ -44,6 +44,7 @@ from backends.operations.workflows.power.start_plan import (
     list_due,
     list_shutdowns,
 )
+from backends.operations.workflows.power.start.unmanaged_domains import start_domain
 from backends.operations.workflows.reboot.boot_id import boot_ids
 
 _NO_ROOM = "too little free memory"
@@ -79,7 +80,7 @@ class _Start:
         self._before = run.cluster
         """The state before the first VM started. A guest takes its memory only bit by bit."""
         self._sized = {vm.id: vm for vm in proposal.sized}
-        self._nodes = start_nodes.NodeStart(
+        self._nodes = membership.NodeStart(
             run, self._plan.nodes, self._options.wait_s, self._require_no_new_shutdown
         )
         self._without = (*self._options.without, *self._plan.reserved)
@@ -91,7 +92,7 @@ class _Start:
         run = self._run
         not_enabled = await self._start_nodes()
         joined = [name for name in self._nodes.names if name not in not_enabled]
-        await self._change_nodes(start_nodes.note_return, joined)
+        await self._change_nodes(membership.note_return, joined)
         await self._start_services()
         refused, waiting = await self._start_vms()
         await run.until(is_calm, within_s=_CALM_WITHIN_S, idle=True)
@@ -105,7 +106,7 @@ class _Start:
         left_domains = await self._start_domains()
         # Nothing is left of the shutdown on a node that was outside the cluster before it.
         outsiders = at_boot.list_outsiders(run.cluster) if self._options.is_at_boot else []
-        await self._change_nodes(start_nodes.unmark, [*joined, *outsiders])
+        await self._change_nodes(membership.unmark, [*joined, *outsiders])
         await self._change(partial(edits.remove_marks, {*left, *self._plan.reserved}))
         # Storage may still come, so the unit's next attempt looks at those VMs again.
         given_up = refused if self._options.is_at_boot else left

@@ -21,7 +21,7 @@ from backends.operations.sending.run import Run
 from backends.operations.workflows.power import edits
 from backends.operations.workflows.power.deadline import policy, protection
 from backends.operations.workflows.power.deadline.clock import TICK_S, Clock, attempt
-from backends.operations.workflows.power.deadline.sights import (
+from backends.operations.workflows.power.deadline.domain_states import (
     RUNNING,
     Sight,
     list_destroyed,

@@ -1,0 +1,1 @@
+"""Plan a shutdown of the cluster, and run one that has no deadline."""

@@ -1,0 +1,1 @@
+"""Plan and run the start of a cluster that was shut down."""
