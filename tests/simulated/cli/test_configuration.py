@@ -53,6 +53,7 @@ def test_a_named_cluster_brings_its_hosts_and_login(
         known_hosts=home / "known",
         log=configured.parent / "vmferry.log",
         theme="vmferry-light",
+        other_clusters=("lab",),
     )
 
 
