@@ -33,6 +33,7 @@ def drag(rack):
         wait_for("LIVE")
         board.type(f"\x1b[<0;{target};{y}m")
         wait_for("Move web to bravo")
+        wait_for("d Details")  # the title comes before the plan, which ignores an earlier Enter
         print(board.text, flush=True)
         board.type("\r")
         wait_for("web is on bravo: ")
