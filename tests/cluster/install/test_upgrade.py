@@ -1,4 +1,4 @@
-"""From the wheel and the .deb of 0.1.0 to those of this tree."""
+"""From the wheel and the .deb of earlier releases to those of this tree."""
 
 import json
 import shutil
@@ -10,17 +10,17 @@ import pytest
 
 from lab.pace import held
 from lab.system import call
-from support.install.builds import built, built_earlier
+from support.install.builds import EARLIER_COMMITS, built, built_earlier
 from support.install.machine import ENVIRONMENT, HOME, in_new_machine
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.dist
 
 
-@pytest.fixture(scope="module")
-def debian(tmp_path_factory):
+@pytest.fixture(scope="module", params=EARLIER_COMMITS)
+def debian(request, tmp_path_factory):
     def install(machine):
-        shutil.copy(built_earlier("*.deb"), machine.path("/old.deb"))
+        shutil.copy(built_earlier(request.param, "*.deb"), machine.path("/old.deb"))
         shutil.copy(built("*.deb"), machine.path("/new.deb"))
         machine.as_root("dpkg", "--install", "/old.deb")
 
@@ -65,7 +65,7 @@ def test_the_new_wheel_leaves_nothing_of_the_old_one(tmp_path):
     venv.create(tmp_path, symlinks=True)
     site = next(tmp_path.glob("lib/*/site-packages"))
     pip = (sys.executable, "-m", "pip", "--python", tmp_path / "bin/python", "install")
-    for wheel, foreign in ((built_earlier("*.whl"), 3), (built("*.whl"), 0)):
+    for wheel, foreign in ((built_earlier("0.1.0", "*.whl"), 3), (built("*.whl"), 0)):
         call(*pip, "--upgrade", "--no-deps", "--no-index", wheel)
         names = {path.name for path in site.iterdir() if "vmferry" not in path.name}
         assert len(names - {"__pycache__"}) == foreign

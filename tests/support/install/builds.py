@@ -1,4 +1,4 @@
-"""What `make dist` has built, and what it built for the release before."""
+"""What `make dist` has built, and what it built for earlier releases."""
 
 import shutil
 import subprocess
@@ -14,8 +14,7 @@ from support.install.machine import outside_the_lab
 from support.paths import ROOT
 
 CACHE = user_cache_path("vmferry-dist")
-EARLIER = "8a14daca"
-"""A commit of 0.1.0."""
+EARLIER_COMMITS = {"0.1.0": "8a14daca", "0.3.0": "1f5bfed7"}
 
 
 def built(pattern):
@@ -24,16 +23,17 @@ def built(pattern):
     return path
 
 
-def built_earlier(pattern):
-    """Its wheel or its .deb. They are built once, with today's toolchain."""
-    if not (CACHE / EARLIER).exists():
+def built_earlier(release, pattern):
+    """Return the wheel or the .deb of a release. They are built once, with today's toolchain."""
+    commit = EARLIER_COMMITS[release]
+    if not (CACHE / commit).exists():
         with tempfile.TemporaryDirectory(dir=CACHE) as name:
             root = Path(name)
-            call("git", "archive", "-o", root / "source.tar", EARLIER, cwd=ROOT)
+            call("git", "archive", "-o", root / "source.tar", commit, cwd=ROOT)
             call("tar", "-xf", "source.tar", cwd=root)
             shutil.copy(ROOT / "requirements/conda.txt", root / "requirements")
             only_deb = "import make; make.write_archive = make.write_rpm = id; make.main()"
             build = partial(subprocess.run, cwd=root / "packaging", check=True)
             outside_the_lab(build, [sys.executable, "-c", only_deb])
-            (root / "dist").rename(CACHE / EARLIER)
-    return next((CACHE / EARLIER).glob(pattern))
+            (root / "dist").rename(CACHE / commit)
+    return next((CACHE / commit).glob(pattern))
