@@ -25,7 +25,7 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-simulation test-system test-lab test-search prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
+.PHONY: help demo test test-simulation test-system test-lab test-search test-release prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
@@ -39,6 +39,7 @@ help:
 	@echo '                  PROFILE=enterprise for nodes like those of RHEL and SLES;'
 	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
+	@echo 'make test-release every suite that CI does not run (root); ONLY=, SINCE=, PACEMAKERS=, REPORT=1'
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=; PACEMAKER=;'
@@ -77,19 +78,16 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual main long short all days operations comparison upgrade incidents losses guests fleet profiles stacks options moves install dist
+SUITES  := usual short variants days comparison upgrade incidents losses guests fleet profiles stacks scheduler install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
 REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or fleet or stacks or (comparison and not short))
 USUAL   := $(REGULAR) and not (variant or install)
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
-suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
-suite.long       := -m '$(USUAL) and long' $(CLUSTER)
 suite.short      := -m 'lab and short' $(CLUSTER) $(TOOLS)
-suite.all        := -m '$(REGULAR)' $(CLUSTER) $(TOOLS)
+suite.variants   := -m '$(REGULAR) and variant' --ignore tests/cluster/days $(CLUSTER)
 suite.days       := --dist load tests/cluster/days
-suite.operations := -m '$(REGULAR)' tests/cluster/operations
 suite.comparison := --dist load -m comparison tests/cluster/operations
 suite.upgrade    := tests/cluster/upgrade
 suite.incidents  := -m incident tests/cluster tests/system/history
@@ -98,15 +96,13 @@ suite.guests     := --dist load -m guests tests/cluster/operations
 suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
-suite.options    := --dist load tests/system/options
-suite.moves      := --dist load tests/system/pacemaker/test_simulate_excerpt.py \
+suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
 suite.install    := -m install tests/cluster/install
 suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
 size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
-size.options     := VMFERRY_OPTION_CLUSTERS=2000
-size.moves       := VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
+size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
 # output names it. There is none after any harm to a guest (exit code 11).
@@ -122,6 +118,10 @@ test-lab: $(STAMP) $(filter dist,$(SUITE))
 test-search: $(STAMP)
 	VMFERRY_LAB_RELEASE=$(RELEASE) PYTHONPATH=tests $(BIN)/python -m search \
 	  $(if $(SEEDS),--seeds $(SEEDS)) $(if $(REPLAY),--replay '$(REPLAY)') $(SEARCH)
+
+test-release: $(STAMP)
+	@PYTHONPATH=tests $(BIN)/python -m release $(if $(ONLY),--only $(ONLY)) $(if $(REPORT),--report) \
+	  $(if $(SINCE),--since '$(SINCE)') $(if $(PACEMAKERS),--pacemakers '$(PACEMAKERS)')
 
 # Fetches what the lab needs, and that of RELEASE, so that it need not be waited for later.
 prepare: $(STAMP)

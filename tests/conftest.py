@@ -28,7 +28,7 @@ if IS_QUICK:
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
-pytest_plugins = ["lab.fixture", "support.engine.tally"]
+pytest_plugins = ["lab.fixture", "support.engine.tally", "release.plugin"]
 
 
 def pytest_collection_finish() -> None:

@@ -19,7 +19,6 @@ from support.paths import ROOT
 from support.waiting import PATIENCE_S
 
 __all__ = ["aftermath", "operator"]
-pytestmark = pytest.mark.long
 MAY_MOVE = """<configuration><acls>
 <acl_role id="mover">
 <acl_permission id="reads" kind="read" xpath="/cib"/>

@@ -65,7 +65,6 @@ async def test_a_login_with_sudo_sees_what_root_sees(seeded_lab: Lab, doctor: Do
     }
 
 
-@pytest.mark.long
 async def test_nothing_is_left_behind_on_a_node(seeded_lab: Lab, doctor: Doctor) -> None:
     def left() -> list[list[str]]:
         """Without the buffers of the cluster's own daemons, which come and go (libqb's)."""
@@ -91,7 +90,6 @@ async def test_nothing_is_left_behind_on_a_node(seeded_lab: Lab, doctor: Doctor)
     ],
     ids=["no TCP listener", "no --listen", "listening to itself only"],
 )
-@pytest.mark.long
 async def test_a_libvirtd_that_does_not_listen(
     seeded_lab: Lab,
     doctor: Doctor,
@@ -135,7 +133,6 @@ async def test_a_node_name_that_leads_to_loopback(seeded_lab: Lab, doctor: Docto
     assert "bravo resolves to 127.0.0.1" in found.seen
 
 
-@pytest.mark.long
 async def test_a_migration_that_would_fail_is_blocked_as_foretold(
     seeded_lab: Lab, preview: Preview
 ) -> None:
@@ -292,7 +289,6 @@ async def test_tls_with_an_expired_certificate(seeded_lab: Lab, doctor: Doctor) 
     assert good == {"alpha", "charlie"}
 
 
-@pytest.mark.long
 async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
     login = login_to(seeded_lab)
     with covered(seeded_lab, "bravo", "/usr/bin/ss", "#!/bin/sh\nexec sleep 600\n", "755"):
@@ -304,7 +300,6 @@ async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
     assert not report.wrong
 
 
-@pytest.mark.long
 async def test_too_short_a_timeout_is_found_and_pacemaker_really_reboots_the_guest(
     seeded_lab: Lab, doctor: Doctor
 ) -> None:
@@ -322,7 +317,6 @@ async def test_too_short_a_timeout_is_found_and_pacemaker_really_reboots_the_gue
     assert len(wrong(report)) == 1
 
 
-@pytest.mark.long
 async def test_a_config_file_missing_on_the_target_really_costs_the_guest(
     seeded_lab: Lab, doctor: Doctor, preview: Preview
 ) -> None:

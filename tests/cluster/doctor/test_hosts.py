@@ -19,7 +19,6 @@ def migrate(lab: Lab, vm: str, source: str, target: str) -> None:
     lab.run(source, "virsh", *options, vm, f"qemu+tcp://{target}/system")
 
 
-@pytest.mark.long
 async def test_a_bridge_that_one_node_lacks(seeded_lab: Lab, doctor: Doctor) -> None:
     seeded_lab.run("bravo", "ip", "link", "set", BRIDGE, "down")
     seeded_lab.run("bravo", "ip", "link", "set", BRIDGE, "name", "br-other")
@@ -35,7 +34,6 @@ async def test_a_bridge_that_one_node_lacks(seeded_lab: Lab, doctor: Doctor) -> 
     assert ("bravo", "web1") in places(found, "devices")
 
 
-@pytest.mark.long
 async def test_a_definition_of_another_domain_in_its_place(seeded_lab: Lab, doctor: Doctor) -> None:
     other = (
         "<domain type='qemu'><name>web1</name><memory>1024</memory>"

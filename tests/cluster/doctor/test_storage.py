@@ -83,7 +83,6 @@ async def test_the_healthy_lab_has_nothing_wrong(settled_lab: Lab) -> None:
     assert disks == {"web1", "web2", "db1", "app1", "mail1"}
 
 
-@pytest.mark.long
 async def test_a_disk_on_a_path_of_one_node_is_found_and_keeps_the_vm(settled_lab: Lab) -> None:
     lab = settled_lab
     copy = ("virsh", "-c", URI, "blockcopy", "web2", "vda")
@@ -110,7 +109,6 @@ async def test_a_disk_on_a_path_of_one_node_is_found_and_keeps_the_vm(settled_la
         lab.run("alpha", "rm", "-f", LOCAL)
 
 
-@pytest.mark.long
 async def test_another_lock_manager_without_its_daemon_is_found_and_keeps_the_vm(
     editable_lab: Lab,
 ) -> None:
@@ -166,7 +164,6 @@ async def test_sanlock_lets_a_guest_go_to_where_there_is_none_and_back(
         restart_libvirtd(lab, node)
 
 
-@pytest.mark.long
 async def test_sanlock_is_understood_as_it_really_runs(editable_lab: Lab) -> None:
     lab = editable_lab
     set_up_sanlock(lab, {node: number for number, node in enumerate(lab.nodes, 1)})

@@ -76,7 +76,6 @@ def moves(lab: Lab) -> Iterator[bool]:
     yield True
 
 
-@pytest.mark.long
 async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> None:
     looks = await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     assert sum(one.view != other.view for one, other in pairwise(looks)) >= 3
@@ -91,7 +90,6 @@ async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> 
     assert len(wrong) <= len(compared) / 100, wrong
 
 
-@pytest.mark.long
 async def test_history_names_authors_and_hides_passwords(past: float, settled_lab: Lab) -> None:
     await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     entries = await told(settled_lab, past)

@@ -88,7 +88,6 @@ def journal(tmp_path: Path) -> Journal:
     return Journal(tmp_path / "acts")
 
 
-@pytest.mark.long
 async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
     settled_lab: Lab, connect: Connect, journal: Journal, tally: Tally
 ) -> None:

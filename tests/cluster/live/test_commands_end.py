@@ -126,7 +126,6 @@ def test_status_and_doctor_end(operator: Operator) -> None:
     assert report["findings"]
 
 
-@pytest.mark.long
 def test_migrate_ends(operators: dict[str, Operator], settled_lab: Lab) -> None:
     for operator, node in zip(operators.values(), cycle(("alpha", "charlie"))):
         *_, done = operator.answer("migrate", "app1", node, "--yes")
@@ -146,7 +145,6 @@ def test_the_board_ends(operator: Operator) -> None:
     assert "Traceback" not in terminal.written
 
 
-@pytest.mark.long
 def test_with_a_halted_libvirtd_everything_ends_too(
     operators: dict[str, Operator], settled_lab: Lab
 ) -> None:

@@ -44,7 +44,6 @@ def assert_no_fresh_numbers(cluster: Cluster, lost: str) -> None:
     [pytest.param("charlie", marks=pytest.mark.variant), "alpha"],
     ids=["another node", "the queried node"],
 )
-@pytest.mark.long
 async def test_a_killed_node_is_seen_before_it_is_fenced(
     settled_lab: Lab, connect: Connect, node: str
 ) -> None:
@@ -230,7 +229,6 @@ async def test_domain_files_that_could_not_be_read_are_read_with_the_next_state(
         await until(lambda: known(backend.cluster), "the files are read")
 
 
-@pytest.mark.long
 async def test_read_before_a_write_goes_on_at_the_node_that_takes_over(settled_lab, connect):
     async with connect("charlie") as backend:
         await backend.settled()

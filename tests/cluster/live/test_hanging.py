@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-import pytest
-
 from backends.analysis.hosts import why_no_libvirt
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.watcher import LATE_AFTER_S
@@ -53,7 +51,6 @@ async def test_one_blocked_domain_keeps_one_worker_busy_because_of_vmferry(
     await until(lambda: not clients(settled_lab, "bravo"), "no client left")
 
 
-@pytest.mark.long
 async def test_a_job_that_hangs_and_a_sample_share_one_worker(
     settled_lab: Lab, connect: Connect
 ) -> None:
@@ -69,7 +66,6 @@ async def test_a_job_that_hangs_and_a_sample_share_one_worker(
             assert clients(settled_lab, "bravo") == 2
 
 
-@pytest.mark.long
 async def test_the_last_half_of_the_workers_is_left_to_others(
     settled_lab: Lab, connect: Connect
 ) -> None:
@@ -96,7 +92,6 @@ async def test_a_halted_libvirtd_is_slow_at_first_and_then_hung(settled_lab, con
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up again")
 
 
-@pytest.mark.long
 async def test_a_move_is_not_refused_because_libvirt_is_slow(settled_lab, connect, monkeypatch):
     sample = LibvirtClient.sample
 

@@ -79,7 +79,6 @@ def test_abandoned_evacuation_is_reverted(operator, colleague, aftermath, lab):
     colleague.run("check").expect(OK)
 
 
-@pytest.mark.long
 def test_abandoned_recovery_is_finished(operator, colleague, aftermath, lab):
     with without_trace(lab, aftermath):
         with operator.running(*MIGRATE) as move, held(lab, "web2"):

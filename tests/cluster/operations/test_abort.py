@@ -104,7 +104,6 @@ async def test_a_vm_that_was_on_that_node_before_is_aborted(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_a_vm_in_a_group_is_aborted(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -137,7 +136,6 @@ async def test_a_vm_whose_whole_group_is_moved_is_aborted(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_abort_copes_with_a_job_that_has_just_ended(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

@@ -39,7 +39,6 @@ def variant(script: str, codes: list[int], name: str):
             "| failing web2 migrate web1 bravo, failing web1 migrate web1 bravo",
             [1, 1],
             id="either copy of two colocated VMs fails",
-            marks=pytest.mark.long,
         ),
         variant(
             "2 | order web1 web2, live db1 | failing web1 evacuate alpha",

@@ -65,7 +65,6 @@ def test_a_resumed_move_gives_up_its_copy_before_the_timeout(operator, aftermath
     assert lab.where("web2") == "alpha"
 
 
-@pytest.mark.long
 def test_protection_outlasts_a_failure_timeout(operator, aftermath, lab):
     """A failure's age counts from the start of the copy, so this one has expired when it comes."""
     lab.cluster.ask("crm_resource", "-r", "web2", "--meta", "-p", "failure-timeout", "-v", "1s")
@@ -201,7 +200,7 @@ def test_a_dead_guest_is_not_started_where_libvirtd_has_crashed(operator, afterm
 @pytest.mark.parametrize(
     ("victim", "at_risk"),
     [
-        pytest.param("bravo", {"db1", "mail1"}, marks=pytest.mark.long, id="target"),
+        pytest.param("bravo", {"db1", "mail1"}, id="target"),
         pytest.param(
             "alpha", {"web1", "web2", "db1", "app1"}, marks=pytest.mark.variant, id="source"
         ),

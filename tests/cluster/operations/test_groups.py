@@ -23,7 +23,6 @@ def second_copy(operator, aftermath, lab, exit_code):
                 move.end().expect(exit_code)
 
 
-@pytest.mark.long
 def test_an_aborted_transition_restarts_neither_guest(operator, aftermath, lab):
     """After the bare command, any node attribute that changes now would restart web2."""
     log = Log(lab)

@@ -31,7 +31,6 @@ async def test_a_copy_is_finished_by_the_next_start(
     aftermath.check()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("point", "node"),
     [(f"before {moves('web2')}", "alpha"), (f"before {clears('web2')}", "bravo")],
@@ -46,7 +45,6 @@ async def test_a_move_is_finished_by_the_next_start(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_an_abort_is_finished_by_the_next_start(
     connect: Connect, aftermath: Aftermath, lab: Lab, vmferry: CommandLine
 ) -> None:

@@ -29,7 +29,6 @@ from support.workflow_helpers import carry_out, found, interrupted
 CUT_S = 20
 
 
-@pytest.mark.long
 async def test_migration_with_connection_lost_for_twenty_seconds(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -83,7 +82,6 @@ async def take_care(
     ],
     ids=str,
 )
-@pytest.mark.long
 async def test_libvirtd_is_restarted_on_the_source(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, care: Care
 ) -> None:
@@ -114,7 +112,7 @@ async def test_libvirtd_is_restarted_on_the_source(
     [
         pytest.param("charlie", Care.NONE, marks=pytest.mark.variant),
         pytest.param("bravo", Care.NONE, marks=pytest.mark.variant),
-        pytest.param("bravo", Care.BLOCK, marks=pytest.mark.long),
+        pytest.param("bravo", Care.BLOCK),
         ("alpha", Care.NONE),
     ],
     ids=["voice", "target", "target, on-fail=block", "source"],
@@ -153,7 +151,6 @@ async def test_migration_with_a_node_dying_meanwhile(
     aftermath.check(failures=lost != "alpha" and "guest was restarted" in told)
 
 
-@pytest.mark.long
 async def test_the_dc_is_lost_and_its_successor_does_not_know_of_the_copy(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

@@ -20,7 +20,6 @@ from support.waiting import until
 from support.workflow_helpers import confirm_and_run, failure_of, found
 
 
-@pytest.mark.long
 async def test_colleague_redirects_vm_during_its_migration(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

@@ -76,7 +76,6 @@ async def test_configuration_change_during_migration_to_a_former_node(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_parallel_migrations_survive_a_configuration_change(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -92,7 +91,6 @@ async def test_parallel_migrations_survive_a_configuration_change(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_one_of_two_in_flight_is_aborted_and_the_other_arrives(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -110,7 +108,6 @@ async def test_one_of_two_in_flight_is_aborted_and_the_other_arrives(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_nothing_is_written_while_a_colleague_migrates_another_guest(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

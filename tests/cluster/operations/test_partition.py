@@ -4,8 +4,6 @@ import asyncio
 import re
 from contextlib import contextmanager
 
-import pytest
-
 from backends.model.errors import WorkflowFailed
 from backends.operations.progress import Stage
 from lab.network import address
@@ -35,7 +33,6 @@ def partitioned(lab, node):
         lab.run(SOURCE, "stonith_admin", "--fence", node, check=False)
 
 
-@pytest.mark.long
 async def test_copy_to_partitioned_target_is_aborted_and_next_move_works(
     connect, operator, lab, journal
 ):

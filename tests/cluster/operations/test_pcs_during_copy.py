@@ -34,7 +34,6 @@ def has_record(lab):
     return any(each.get("id", "").startswith("vmferry-") for each in lab.cib().iter())
 
 
-@pytest.mark.long
 def test_a_copy_that_loses_its_protection_is_guarded(operator, aftermath, lab):
     with operator.running(*MIGRATE) as move, held(lab, "web2"):
         move.until(lambda: is_copying(lab, "web2"), "the copy")

@@ -138,7 +138,7 @@ SCENES = (
 
 
 @pytest.fixture(
-    params=[SCENES[0], *(pytest.param(each, marks=pytest.mark.long) for each in SCENES[1:])],
+    params=SCENES,
     ids=str,
 )
 def scene(request: pytest.FixtureRequest, lab: Lab, aftermath: Aftermath) -> Iterator[Scene]:

@@ -152,8 +152,6 @@ def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:
             marks = [pytest.mark.xdist_group(profile.name)]
             if mishap is None or IN_EVERY_RUN.get(profile.name) is not mishap:
                 marks.append(pytest.mark.profile)
-            else:
-                marks.append(pytest.mark.long)
             name = f"{profile}-{mishap.__name__ if mishap else 'loses_vmferry'}"
             found.append(pytest.param(profile, mishap, marks=marks, id=name))
     return found

@@ -37,7 +37,6 @@ def site(settled_lab: Lab) -> Iterator[Lab]:
     settled_lab.rebuild()
 
 
-@pytest.mark.long
 def test_a_snapshot_and_a_hot_plugged_disk_outlast_a_restart(site: Lab, operator: Operator) -> None:
     virt_install.with_hot_plugged_disk(site, "alpha", "plugged")
     assert not carry_out(operator, "adopt", "plugged")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from lab import Lab
 from lab.pace import hurried
 from support.engine.aftermath import Aftermath
@@ -17,7 +15,6 @@ from support.waiting import PATIENCE_S
 NODES = ("charlie", "alpha")
 
 
-@pytest.mark.long
 def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
@@ -31,7 +28,6 @@ def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
     aftermath.check()
 
 
-@pytest.mark.long
 def test_a_fence_device_is_believed_only_with_a_new_boot_id(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:

@@ -125,7 +125,6 @@ def test_a_line_that_slows_down(vmferry, aftermath, words):
     check_stayed(vmferry, aftermath)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     "words",
     [

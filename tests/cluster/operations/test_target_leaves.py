@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-import pytest
-
 from backends.journal.store import Journal
 from lab import Lab
 from lab.pace import held
@@ -15,7 +13,6 @@ from support.engine.fixtures import Connect
 from support.workflow_helpers import failure_of, found
 
 
-@pytest.mark.long
 async def test_pacemaker_is_stopped_on_the_target(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

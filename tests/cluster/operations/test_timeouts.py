@@ -65,7 +65,6 @@ async def test_with_a_guard_the_guest_is_not_restarted(
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_blocked_vm_is_recovered_without_a_restart(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

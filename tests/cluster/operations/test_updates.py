@@ -13,7 +13,6 @@ def texts(ended):
     return [each.get("text") for each in ended.documents]
 
 
-@pytest.mark.long
 @pytest.mark.variant
 def test_a_node_is_rebooted_only_after_an_update_that_survives_vmferry(vmferry, aftermath, lab):
     before = boot_ids(lab)

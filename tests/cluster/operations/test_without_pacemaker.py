@@ -21,7 +21,6 @@ from support.waiting import PATIENCE_S, until
 from support.workflow_helpers import carry_out, found, interrupted
 
 
-@pytest.mark.long
 async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time(
     connect: Connect,
     aftermath: Aftermath,

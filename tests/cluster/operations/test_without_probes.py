@@ -26,7 +26,6 @@ def without_probes(settled_lab: Lab) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("without_probes")
-@pytest.mark.long
 async def test_a_move_arrives_and_an_abort_is_refused_before_anything_is_touched(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

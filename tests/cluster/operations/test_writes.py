@@ -88,7 +88,6 @@ def changing_attribute(lab):
             lab.cluster.ask(*attribute, "--delete")
 
 
-@pytest.mark.long
 def test_a_move_succeeds_while_a_node_attribute_changes_each_second(operator, aftermath, lab):
     with changing_attribute(lab), hurried(lab):
         operator.run("migrate", "web2", "bravo", "--yes").expect(DONE)
@@ -115,7 +114,6 @@ def test_a_kept_preference_is_replaced_in_one_write(operator, aftermath, lab):
     aftermath.check()
 
 
-@pytest.mark.long
 def test_an_evacuation_leaves_the_constraint_of_a_colleague_who_was_faster(
     operator, aftermath, lab
 ):
@@ -194,7 +192,6 @@ def test_an_evacuation_goes_on_if_a_colleague_takes_its_next_vm_first(operator, 
     aftermath.check()
 
 
-@pytest.mark.long
 async def test_the_heartbeat_of_an_ended_operation_is_deleted(connect, lab):
     def read():
         query = "attrd_updater --query --all --name vmferry-1f 2>&1; echo exit=$?"

@@ -92,7 +92,6 @@ async def test_while_nothing_happens_only_numbers_change(stage: Stage) -> None:
         assert without_numbers(stage.cluster) == before
 
 
-@pytest.mark.long
 async def test_a_migration_that_somebody_else_started_is_followed_to_its_end(
     stage: Stage,
 ) -> None:
@@ -229,7 +228,6 @@ async def lose(stage: Stage, name: str) -> None:
     assert any(f.node == name for f in stage.cluster.fencing)
 
 
-@pytest.mark.long
 async def test_a_killed_node_is_lost_and_nothing_is_said_to_run_there(stage: Stage) -> None:
     await stage.backend.settled(within_s=PATIENCE_S)
     queried_node = stage.cluster.queried_node
@@ -242,7 +240,6 @@ async def test_a_killed_node_is_lost_and_nothing_is_said_to_run_there(stage: Sta
     assert stage.cluster.queried_node == queried_node
 
 
-@pytest.mark.long
 async def test_another_node_is_asked_when_the_queried_one_is_killed(stage: Stage) -> None:
     await stage.backend.settled(within_s=PATIENCE_S)
     queried_node = stage.cluster.queried_node

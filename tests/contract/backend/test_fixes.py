@@ -6,8 +6,6 @@ import asyncio
 from contextlib import aclosing
 from pathlib import Path
 
-import pytest
-
 from backends.doctor.examine import examine
 from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
@@ -45,7 +43,6 @@ async def set_role(stage: Stage, vm: str, role: str) -> None:
     await stage.wait(there, f"{vm} {wanted.value}")
 
 
-@pytest.mark.long
 async def test_what_restarts_nothing_is_fixed_in_one_go(stage: Stage, tmp_path: Path) -> None:
     journal = Journal(tmp_path)
     vm, cold = stage.migratable, stage.rebooting
@@ -79,7 +76,6 @@ async def test_what_restarts_nothing_is_fixed_in_one_go(stage: Stage, tmp_path: 
     assert list(journal.unfinished(stage.cluster)) == []
 
 
-@pytest.mark.long
 async def test_a_parameter_waits_for_the_next_stop(stage: Stage, tmp_path: Path) -> None:
     journal, vm = Journal(tmp_path), stage.migratable
     await set_role(stage, vm, "Stopped")

@@ -1,6 +1,6 @@
 """The same for CIBs in a directory, such as `cts/scheduler/xml` of Pacemaker's sources.
 
-`make test-lab SUITE=moves INPUTS=DIRECTORY` runs this file. It is no part of the other tests.
+`make test-lab SUITE=scheduler INPUTS=DIR` runs this file. It is no part of the other tests.
 """
 
 from __future__ import annotations

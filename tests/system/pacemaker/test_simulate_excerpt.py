@@ -14,7 +14,7 @@ from support.pacemaker.generated_clusters import Cluster, cluster
 from support.pacemaker.moves_with_less import run, same_with_less, same_without_probes
 
 CLUSTERS = int(os.environ.get("VMFERRY_MOVE_CLUSTERS", "40"))
-"""The suite `moves` asks about 5,000."""
+"""The suite `scheduler` asks about 5,000."""
 BATCH = 20
 
 pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]

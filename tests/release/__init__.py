@@ -1,0 +1,1 @@
+"""Runs the suites that CI does not, and remembers what has passed."""

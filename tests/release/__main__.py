@@ -1,0 +1,82 @@
+"""Runs each suite that CI does not. What has passed on this commit is not repeated."""
+
+import argparse
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import msgspec
+
+from release.ledger import WHOLE_SUITE, Ledger
+from release.plugin import VARIABLE
+from release.suites import SUITES
+
+FOLDER = Path(".release").resolve()
+
+
+def main() -> int:
+    given = _parse_arguments()
+    if _git("status", "--porcelain"):
+        sys.exit("Results are kept by commit: commit your changes first.")
+    FOLDER.mkdir(exist_ok=True)
+    commits = _list_commits(given.since)
+    ledgers = {name: Ledger(f"{FOLDER}/{name}.jsonl", commits) for name in SUITES}
+    try:
+        for name in given.only:
+            if not given.report and WHOLE_SUITE not in ledgers[name].list_passed():
+                _run(name, ledgers[name], given.pacemakers)
+    except KeyboardInterrupt:
+        print("Interrupted. The same command continues.")
+    for name, ledger in ledgers.items():
+        print(f"{name:18} {ledger.describe()}")
+    return 0 if all(WHOLE_SUITE in ledgers[name].list_passed() for name in given.only) else 1
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m release", description=__doc__)
+    add = parser.add_argument
+    add("--only", type=_parse_names, default=list(SUITES), help="run only these suites")
+    add("--since", default="HEAD", help="count the results of this commit and later ones")
+    add("--pacemakers", type=Path, help="a folder with compiled sources in 2.1.2/ and 2.1.11/")
+    add("--report", action="store_true", help="run nothing, and print the results")
+    return parser.parse_args()
+
+
+def _parse_names(text: str) -> list[str]:
+    names = text.split(",")
+    for name in names:
+        if name not in SUITES:
+            raise argparse.ArgumentTypeError(f"{name} is not one of {', '.join(SUITES)}")
+    return names
+
+
+def _git(*arguments: str) -> str:
+    answer = subprocess.run(["git", *arguments], capture_output=True, text=True, check=False)
+    if answer.returncode:
+        sys.exit(answer.stderr)
+    return answer.stdout.strip()
+
+
+def _list_commits(since: str) -> tuple[str, ...]:
+    """Return the commits from HEAD back to `since`."""
+    return (*_git("rev-list", f"{since}..HEAD").split(), _git("merge-base", since, "HEAD"))
+
+
+def _run(name: str, ledger: Ledger, pacemakers: Path | None) -> None:
+    if pacemakers is None and "{pacemakers}" in SUITES[name]:
+        print(f"{name} needs PACEMAKERS=, see docs/development/testing.md")
+        return
+    command = ["make", *(word.format(pacemakers=pacemakers) for word in SUITES[name].split())]
+    environment = {**os.environ, VARIABLE: msgspec.json.encode(ledger).decode()}
+    print("==", *command, flush=True)
+    began = time.monotonic()
+    ended = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, check=False)
+    ledger.add(WHOLE_SUITE, has_passed=ended.returncode == 0)
+    minutes = (time.monotonic() - began) / 60
+    print(f"== {name}: {ledger.describe()}, after {minutes:.0f} min", flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

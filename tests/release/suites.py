@@ -1,0 +1,30 @@
+"""The suites of a release, as arguments of make."""
+
+SUITES = {
+    "days": "test-lab SUITE=days",
+    "comparison": "test-lab SUITE=comparison",
+    "dist": "test-lab SUITE=dist",
+    "machines": "test-machines",
+    "stacks": "test-lab SUITE=stacks",
+    "guests": "test-lab SUITE=guests",
+    "guests-trixie": "test-lab SUITE=guests RELEASE=trixie",
+    "guests-enterprise": "test-lab SUITE=guests PROFILE=enterprise",
+    "upgrade": "test-lab SUITE=upgrade",
+    "comparison-sid": "test-lab SUITE=comparison RELEASE=sid",
+    "usual-enterprise": "test-lab SUITE=usual PROFILE=enterprise",
+    "short-2.1.2": "test-lab SUITE=short PACEMAKER={pacemakers}/2.1.2",
+    "short-2.1.11": "test-lab SUITE=short PACEMAKER={pacemakers}/2.1.11",
+    "incidents": "test-lab SUITE=incidents",
+    "incidents-2.1.2": "test-lab SUITE=incidents PACEMAKER={pacemakers}/2.1.2",
+    "incidents-2.1.11": "test-lab SUITE=incidents PACEMAKER={pacemakers}/2.1.11",
+    "variants": "test-lab SUITE=variants",
+    "fleet": "test-lab SUITE=fleet",
+    "losses": "test-lab SUITE=losses",
+    "profiles": "test-lab SUITE=profiles",
+    "scheduler": "test-lab SUITE=scheduler",
+    "usual-sid": "test-lab SUITE=usual RELEASE=sid",
+    "search": "test-search SEEDS=4-10",
+    "simulation": "test-simulation SIMULATION=--every=7",
+    "simulation-seeds": "test-simulation SEEDS=201-1000",
+}
+"""In the order in which they run. `{pacemakers}` holds the compiled sources of Pacemaker."""
