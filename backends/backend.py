@@ -30,7 +30,7 @@ from backends.model.cluster import (
     Node,
     NodeKind,
 )
-from backends.model.commands import moves
+from backends.model.commands.constraint_commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.plan import (
     Action,

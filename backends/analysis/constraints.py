@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
+from backends.model.commands import constraint_commands, edit_marks
 from backends.model.plan import Command
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -128,8 +128,8 @@ def deliberate_removed_by_any_move(vm: VM, targets: Collection[str]) -> tuple[Co
 def clear_command(vm: VM, target: str | None) -> Command:
     """The command that removes the constraints in `removed_by_move`."""
     if target is None or removed_by_move(vm, target) == removed_by_move(vm, None):
-        return commands.permanent(commands.clear(vm.id))
-    return commands.permanent(commands.clear_move(vm.id, target))
+        return edit_marks.permanent(constraint_commands.clear(vm.id))
+    return edit_marks.permanent(constraint_commands.clear_move(vm.id, target))
 
 
 def clearing_own(vm: VM, target: str | None, earlier: Collection[Constraint]) -> list[Command]:
@@ -151,14 +151,16 @@ def clearing_only(
     own = tuple(each for each in vm.constraints if each in allowed)
     if own and own == removed_by_move(vm, target):
         return [clear_command(vm, target)]
-    return [commands.permanent(commands.delete_constraint(each.id)) for each in own]
+    return [edit_marks.permanent(constraint_commands.delete_constraint(each.id)) for each in own]
 
 
 def clearing_all(vm: VM) -> tuple[Command, ...]:
     """The commands that remove every constraint that a move or a ban has left on the VM."""
-    left = tuple(commands.delete_constraint(c.id) for c in vm.constraints if c.node_left)
-    every = (commands.clear(vm.id), *left) if removed_by_move(vm, None) or not left else left
-    return tuple(map(commands.permanent, every))
+    left = tuple(constraint_commands.delete_constraint(c.id) for c in vm.constraints if c.node_left)
+    every = (
+        (constraint_commands.clear(vm.id), *left) if removed_by_move(vm, None) or not left else left
+    )
+    return tuple(map(edit_marks.permanent, every))
 
 
 def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:

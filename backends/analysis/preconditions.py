@@ -15,9 +15,9 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.cluster_shell import in_shell
+from backends.model.commands import cib_commands, history_commands, node_commands
 from backends.model.plan import Command
 from backends.model.text import all_of
 
@@ -91,7 +91,7 @@ def _missing(cluster: Cluster, vm: VM, needs: tuple[Need, ...]) -> Iterator[Unme
 def _maintenance(vm: VM) -> Iterator[Unmet]:
     ids = vm.settings.maintenance_in_the_way
     if ids:
-        remove = " and ".join(str(commands.delete_nvpair(each)) for each in ids)
+        remove = " and ".join(str(cib_commands.delete_nvpair(each)) for each in ids)
         yield Unmet(
             f"maintenance of {vm.id} is set in several places or under a rule ({', '.join(ids)})",
             "vmferry cannot reliably switch it on",
@@ -106,7 +106,9 @@ def _probes(cluster: Cluster, vm: VM) -> Iterator[Unmet]:
     )
     if cluster.startup_probes is not True:
         said = "false" if cluster.startup_probes is False else "not known, since a rule sets it"
-        enable = in_shell(str(commands.set_option("enable-startup-probes", "true")), cluster.shell)
+        enable = in_shell(
+            str(cib_commands.set_option("enable-startup-probes", "true")), cluster.shell
+        )
         is_migrating = cluster.migration(vm.id) is not None
         first = "wait until the migration has ended, then" if is_migrating else "first"
         yield Unmet(
@@ -134,7 +136,7 @@ def standby_unset(node: Node) -> Unmet | None:
         return Unmet(
             f"standby of {node.name} is off until its next reboot",
             "that would override the standby at the end of an evacuation",
-            f"remove it first: {commands.delete_standby(node.name)}",
+            f"remove it first: {node_commands.delete_standby(node.name)}",
         )
     return _standby_unchangeable(node)
 
@@ -142,7 +144,7 @@ def standby_unset(node: Node) -> Unmet | None:
 def _standby_unchangeable(node: Node) -> Unmet | None:
     if not node.standby_in_the_way:
         return None
-    remove = " and ".join(str(commands.delete_nvpair(each)) for each in node.standby_in_the_way)
+    remove = " and ".join(str(cib_commands.delete_nvpair(each)) for each in node.standby_in_the_way)
     return Unmet(
         f"standby of {node.name} is set in several places or under a rule "
         f"({', '.join(node.standby_in_the_way)})",
@@ -158,7 +160,7 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
     failed = dict.fromkeys(f.resource for f in cluster.failures if f.node == node.name)
     names = [name for name in failed if cluster.vm(name) is None] or ["RESOURCE"]
     cleanup = " and ".join(
-        in_shell(str(commands.cleanup(name, node.name)), cluster.shell) for name in names
+        in_shell(str(history_commands.cleanup(name, node.name)), cluster.shell) for name in names
     )
     return Unmet(
         f"{node.name} is in standby because an operation with on-fail=standby failed there "
@@ -170,7 +172,7 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
 
 def ending_standby(node: Node) -> Command:
     """The command that ends a standby. No attribute is left behind."""
-    return commands.delete_standby(node.name)
+    return node_commands.delete_standby(node.name)
 
 
 def why_unsupported(cluster: Cluster) -> str | None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Mapping
 
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import power_commands
 from backends.model.findings import NO_ANSWER, Probe, ProbeResult
 from backends.model.plan import Command
 
@@ -58,7 +58,7 @@ def start_commands(node: str, answers: Answers) -> tuple[Command, ...]:
     if "pacemaker_remote" in _unit_states(answers):
         disabled.discard("pacemaker")
     units = [unit for unit in _CLUSTER_UNITS if unit in disabled]
-    return (commands.start_units(node, units),) if set(units) - {"corosync"} else ()
+    return (power_commands.start_units(node, units),) if set(units) - {"corosync"} else ()
 
 
 def read_cluster_units(answers: Answers) -> tuple[tuple[str, str], ...]:

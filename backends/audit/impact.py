@@ -9,7 +9,7 @@ from backends.aio.race import cancel
 from backends.audit.text import audit_change
 from backends.backend import Backend
 from backends.model.audit import Audit, AuditChange, PlannedMoves
-from backends.model.commands import standby
+from backends.model.commands.node_commands import standby
 from backends.model.errors import VmferryError
 from backends.model.text import with_reason
 

@@ -8,7 +8,7 @@ from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.moves.footprint import grow_to_maximum, occupied_bytes
 from backends.model.audit import Fate, Loss, LossReport, PlannedMoves, VMFate
 from backends.model.cluster import VM, Cluster, Node, NodeState, Phase, VMState
-from backends.model.commands import standby
+from backends.model.commands.node_commands import standby
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
 

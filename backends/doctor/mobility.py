@@ -18,8 +18,8 @@ from backends.analysis.moves.mobility import (
 )
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
-from backends.model import commands
 from backends.model.cluster import CibVersion, Cluster, VMState
+from backends.model.commands import node_commands
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict
 
@@ -40,7 +40,7 @@ async def predict_standbys(backend: Backend) -> Standbys:
     cluster = backend.cluster
     hosts = {vm.node for vm in cluster.vms}
     nodes = [node.name for node in cluster.nodes if node.can_host and node.name in hosts]
-    standbys = ([commands.standby(node, on=True)] for node in nodes)
+    standbys = ([node_commands.standby(node, on=True)] for node in nodes)
     pending, *predicted = await backend.simulate_each([(), *standbys])
     anyway = {action.what for action in pending}
     actions = {

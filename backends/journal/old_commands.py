@@ -6,7 +6,17 @@ import shlex
 from collections.abc import Sequence
 from xml.etree import ElementTree
 
-from backends.model import commands
+from backends.model.commands import (
+    cib_commands,
+    constraint_commands,
+    definition_commands,
+    guest_commands,
+    history_commands,
+    node_commands,
+    op_commands,
+    power_commands,
+    resource_commands,
+)
 from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Command
 
@@ -39,48 +49,48 @@ def parse_words(argv: Sequence[str], node: str | None) -> Meaning:
 def _rebuild_crm_resource(words: Sequence[str]) -> Command | None:
     match words:
         case ("--move", "--resource", vm, "--node", node, *_):
-            return commands.move(vm, node)
+            return constraint_commands.move(vm, node)
         case ("--ban", "--resource", vm, "--node", node, *_):
-            return commands.ban(vm, node)
+            return constraint_commands.ban(vm, node)
         case ("--clear", "--resource", vm, "--node", node):
-            return commands.clear_move(vm, node)
+            return constraint_commands.clear_move(vm, node)
         case ("--clear", "--resource", vm):
-            return commands.clear(vm)
+            return constraint_commands.clear(vm)
         case ("--cleanup", "--resource", vm, "--node", node):
-            return commands.cleanup(vm, node)
+            return history_commands.cleanup(vm, node)
         case ("--refresh", "--resource", vm, "--node", node, *_):
-            return commands.reprobe(vm, node)
+            return history_commands.reprobe(vm, node)
         case ("--refresh", "--resource", vm, *_):
-            return commands.reprobe(vm)
+            return history_commands.reprobe(vm)
         case ("--resource", vm, "--meta", "--set-parameter", name, _, value):
-            return commands.set_meta(vm, name, value)
+            return resource_commands.set_meta(vm, name, value)
         case ("--resource", vm, "--meta", "--delete-parameter", name):
-            return commands.delete_meta(vm, name)
+            return resource_commands.delete_meta(vm, name)
         case ("--resource", vm, "--set-parameter", name, _, value):
-            return commands.set_parameter(vm, name, value)
+            return resource_commands.set_parameter(vm, name, value)
     return None
 
 
 def _rebuild_other(argv: Sequence[str], host: str) -> Command | None:
     match argv:
         case ("crm_attribute", "--type", "crm_config", "--name", name, "--update", value):
-            return commands.set_option(name, value)
+            return cib_commands.set_option(name, value)
         case ("crm_attribute", "--type", "crm_config", "--name", name, "--delete"):
-            return commands.delete_option(name)
+            return cib_commands.delete_option(name)
         case ("crm_attribute", "--node", node, "--name", name, _, *values):
-            return commands.set_node_attribute(node, name, next(iter(values), None), "")
+            return node_commands.set_node_attribute(node, name, next(iter(values), None), "")
         case ("crm_standby", "--node", node, "--update", value):
-            return commands.standby(node, on=value == "on")
+            return node_commands.standby(node, on=value == "on")
         case ("crm_standby", "--node", node, "--delete"):
-            return commands.delete_standby(node)
+            return node_commands.delete_standby(node)
         case ("stonith_admin", "--confirm", node):
-            return commands.confirm_fencing(node)
+            return power_commands.confirm_fencing(node)
         case ("virsh", *_, "domjobabort", domain):
-            return commands.abort_job(domain, host)
+            return guest_commands.abort_job(domain, host)
         case ("virsh", *_, "destroy", domain):
-            return commands.power_off(domain, host)
+            return guest_commands.power_off(domain, host)
         case ("virsh", _, _, "autostart", *options, domain):
-            return commands.set_autostart(domain, host, on="--disable" not in options)
+            return definition_commands.set_autostart(domain, host, on="--disable" not in options)
     return None
 
 
@@ -94,7 +104,9 @@ def _parse_cibadmin(action: str, xml: str) -> Meaning:
     if action == "--modify" and root.tag == "primitive":
         if pairs := tuple((e.get("name", ""), e.get("value")) for e in root.iter("nvpair")):
             return Meaning(Verb.SET_MIGRATION_PARAMETER, (name,), settings=pairs)
-        return commands.operation_meaning(name, (e for op in root.iter("op") for e in op.items()))
+        return op_commands.operation_meaning(
+            name, (e for op in root.iter("op") for e in op.items())
+        )
     verb = Verb.DELETE_ELEMENT if action == "--delete" else Verb.WRITE_ELEMENT
     return Meaning(verb, name=name, tag=root.tag)
 

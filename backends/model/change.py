@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.plan import Command
 
 
@@ -79,11 +79,13 @@ class Hold(Struct, frozen=True):
     """Source and target, if it is a VM that is migrating."""
 
     def begin(self, cause: str) -> Command:
-        return commands.hold(self.resource, cause, ", so that the probe does not disturb it")
+        return resource_commands.hold(
+            self.resource, cause, ", so that the probe does not disturb it"
+        )
 
     @property
     def end(self) -> Command:
-        return commands.release(self.resource, self.before)
+        return resource_commands.release(self.resource, self.before)
 
 
 class Change(Struct, frozen=True):

@@ -1,10 +1,10 @@
-"""What given commands do, read from their `Meaning` and `Edit`. `commands.py` builds them."""
+"""What given commands do, read from their `Meaning` and `Edit`. `commands/` builds them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from backends.model.commands import HELD, MAINTENANCE
+from backends.model.commands.resource_commands import HELD, MAINTENANCE
 from backends.model.meaning import PROBES, Verb
 from backends.model.plan import Command
 

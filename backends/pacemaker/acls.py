@@ -11,7 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION
+from backends.model.commands.constraint_commands import SET_CONSTRAINTS
+from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.plan import Command
 from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker.xml import parse, truth

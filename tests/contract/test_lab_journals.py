@@ -15,7 +15,7 @@ from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
 from backends.journal.intents import EvacuationIntent, MoveIntent
 from backends.journal.store import Journal, Note
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
@@ -114,10 +114,16 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
 @pytest.mark.parametrize(
     ("case", "edits"),
     [
-        ("3b3cbee7-migrate-killed", [commands.release("app1", None), commands.clear("web2")]),
-        ("3b3cbee7-evacuate-interrupted", [commands.clear("web1")]),
-        ("1f5bfed7-migrate-killed", [commands.release("app1", None), commands.clear("web2")]),
-        ("1f5bfed7-evacuate-interrupted", [commands.clear("web1")]),
+        (
+            "3b3cbee7-migrate-killed",
+            [resource_commands.release("app1", None), constraint_commands.clear("web2")],
+        ),
+        ("3b3cbee7-evacuate-interrupted", [constraint_commands.clear("web1")]),
+        (
+            "1f5bfed7-migrate-killed",
+            [resource_commands.release("app1", None), constraint_commands.clear("web2")],
+        ),
+        ("1f5bfed7-evacuate-interrupted", [constraint_commands.clear("web1")]),
     ],
 )
 def test_records_are_reverted_in_the_real_cib(case, edits) -> None:

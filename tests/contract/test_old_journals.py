@@ -19,7 +19,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
 from backends.operations.resume import find_interrupted, resume
@@ -41,33 +41,33 @@ def on_its_way(backend: SimulatedBackend, dirty_rate_bytes_per_s: float = 64e9) 
     guest = backend.world.guest("web1")
     guest.dirty_rate_bytes_per_s = dirty_rate_bytes_per_s
     guest.migrate_to_timeout_s = 3600.0
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(5)
 
 
 def failed(backend: SimulatedBackend) -> None:
     backend.world.guest("web1").on_fail = "block"
     backend.world.fail_next_migration("web1")
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(300)
 
 
 def moved(backend: SimulatedBackend) -> None:
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(600)
 
 
 def been_there(backend: SimulatedBackend) -> None:
     for node in ("bravo", "alpha"):
-        backend.world.execute(commands.move("web1", node).argv)
+        backend.world.execute(constraint_commands.move("web1", node).argv)
         backend.world.advance(900)
-    backend.world.execute(commands.clear("web1").argv)
+    backend.world.execute(constraint_commands.clear("web1").argv)
     backend.world.advance(60)
 
 
 def in_standby(backend: SimulatedBackend) -> None:
     backend.world.guest("build-7").dirty_rate_bytes_per_s = 1e6  # it arrives in time
-    backend.world.execute(commands.standby("charlie", on=True).argv)
+    backend.world.execute(node_commands.standby("charlie", on=True).argv)
     backend.world.advance(900)
 
 

@@ -13,8 +13,8 @@ from backends.analysis.moves.forecast import (
     needed_rate_bytes_per_s,
     suggest_speed,
 )
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.commands import guest_commands
 from backends.model.migration import pause_text
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -154,7 +154,7 @@ def _pause_dialog(vm: VM, migration: Migration, then: Then) -> Confirmation:
     needed_ms = needed_downtime_ms(migration)
     if needed_ms is None or needed_ms > LONGEST_DOWNTIME_MS:
         return refused(_no_downtime(vm, migration))
-    command = commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
+    command = guest_commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
     pause, is_long = pause_text(needed_ms), needed_ms > LIVE_MS
     effect = f"the guest does not respond for {pause} during switch-over"
     return Confirmation(

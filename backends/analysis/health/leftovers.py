@@ -9,7 +9,7 @@ from datetime import datetime
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
 from backends.model.cluster_shell import in_shell
-from backends.model.commands import MARK_TIME, unmark_for_reboot
+from backends.model.commands.node_commands import MARK_TIME, unmark_for_reboot
 from backends.model.errors import Refused
 from backends.model.record import Life, Record, describe_settings
 

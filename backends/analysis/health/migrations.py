@@ -14,8 +14,8 @@ from backends.analysis.moves.forecast import (
     reboots_in_s,
 )
 from backends.analysis.preconditions import unprotected
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.commands import guest_commands
 from backends.model.record import Life
 from backends.model.text import duration_text
 
@@ -66,7 +66,7 @@ def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
         yield Step("abort the migration without restarting the guest", abort, "a")
         return
     pause_ms = needed_downtime_ms(migration) or LONGEST_DOWNTIME_MS
-    allow = commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
+    allow = guest_commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
     yield Step(f"do not abort the migration, because {barred.option}")
     text = f"on {migration.source}, let it finish with a pause of up to {pause_ms / 1000:g} s"
     yield Step(text, str(allow), "D")

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from backends.analysis.constraints import clear_command, left_over
 from backends.analysis.op_history import ran_on_before
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import constraint_commands, history_commands
 from backends.model.plan import Action, ActionKind, Command
 
 AT_ONCE = 2
@@ -69,11 +69,11 @@ def move_commands(
         for wave in batches(trips, apart, at_once(cluster))
         for command in (
             *(
-                commands.clear_node_history(name, places[name])
+                history_commands.clear_node_history(name, places[name])
                 for name in wave
                 if ran_on_before(vms[name], places[name])
             ),
-            commands.moves({name: places[name] for name in wave}, keep=keep),
+            constraint_commands.moves({name: places[name] for name in wave}, keep=keep),
             *(clear_command(vms[name], places[name]) for name in wave if not keep),
         )
     )
@@ -84,7 +84,9 @@ def with_history_cleared(
 ) -> tuple[Command, ...]:
     """The commands in `sent`, after those that delete the history of earlier stays. `predicted`:
     what the scheduler would do in response."""
-    forgets = (commands.clear_node_history(*stay) for stay in earlier_stays(cluster, predicted))
+    forgets = (
+        history_commands.clear_node_history(*stay) for stay in earlier_stays(cluster, predicted)
+    )
     return (*forgets, *sent)
 
 

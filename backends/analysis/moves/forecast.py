@@ -7,8 +7,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model import commands
 from backends.model.cluster import VM, Migration, Phase
+from backends.model.commands import guest_commands
 from backends.model.plan import Command
 
 LONGEST_DOWNTIME_MS = 30_000
@@ -123,7 +123,9 @@ def suggest_speed(vm: VM, migration: Migration) -> Command | None:
     limit, rate = vm.migration_speed_bytes_per_s, migration.rate_bytes_per_s
     needed = needed_rate_bytes_per_s(migration)
     if limit and rate and needed is not None and needed > limit and rate >= _NEARLY * limit:
-        return commands.set_speed(vm.domain or vm.id, migration.source, math.ceil(needed / MiB))
+        return guest_commands.set_speed(
+            vm.domain or vm.id, migration.source, math.ceil(needed / MiB)
+        )
     return None
 
 

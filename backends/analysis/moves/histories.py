@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backends.analysis.op_history import last_operation
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import history_commands
 from backends.model.plan import Command
 
 FEWEST_VMS = 3
@@ -26,7 +26,7 @@ def list_deletions(cluster: Cluster, stays: Iterable[tuple[str, str]]) -> list[C
         if vm is not None and is_quotable and _has_left_cleanly(cluster, vm, node):
             by_node.setdefault(node, []).append(name)
     return [
-        commands.delete_histories(vms, node)
+        history_commands.delete_histories(vms, node)
         for node, vms in by_node.items()
         if len(vms) >= FEWEST_VMS
     ]

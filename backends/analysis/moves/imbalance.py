@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from backends.analysis.moves.balance import find_most_loaded, list_candidates
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.cluster_shell import in_shell
+from backends.model.commands import resource_commands
 from backends.model.plan import Verdict
 from backends.model.text import some_of, with_reason
 
@@ -47,7 +47,9 @@ def explain_verdict(cluster: Cluster, verdict: Verdict) -> NoBalance:
 
 def _advise_on_stickiness(cluster: Cluster, name: str) -> str:
     if any(vm.stickiness for vm in cluster.vms):  # This VM may override the default.
-        line = in_shell(str(commands.set_meta(name, "resource-stickiness", "100")), cluster.shell)
+        line = in_shell(
+            str(resource_commands.set_meta(name, "resource-stickiness", "100")), cluster.shell
+        )
     else:
         line = _SET_DEFAULT
     return f"set a stickiness above any preference for a node, as with `{line}`"

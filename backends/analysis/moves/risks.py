@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import stopped_guests
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, HypervisorState
+from backends.model.commands import resource_commands
 from backends.model.plan import Action, ActionKind, FailedOperation, Verdict, VerdictKind
 from backends.model.text import all_of, any_of, some_of
 
@@ -158,7 +158,7 @@ def automatic_protection(
         yield (
             f"{_changes(protected, moved)}, vmferry puts the VM into maintenance mode until the "
             "migration has ended, or longer if Pacemaker would then stop other guests. It runs "
-            f"{commands.set_maintenance(protected[0])}{others}"
+            f"{resource_commands.set_maintenance(protected[0])}{others}"
         )
     by_reason: dict[str, list[str]] = defaultdict(list)
     for name, why in missing.items():

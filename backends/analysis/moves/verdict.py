@@ -21,7 +21,6 @@ from backends.analysis.stops import (
     stops_guest,
     why_migration_fails,
 )
-from backends.model import commands
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -30,6 +29,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.cluster_shell import in_shell
+from backends.model.commands import constraint_commands, history_commands
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
 from backends.model.text import all_of
 
@@ -114,7 +114,7 @@ def _objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
         yield f"{vm.id} is already on {node}"
     elif (ban := deliberate_bans(vm).get(node)) is not None:
         purpose = f"apparently on purpose ({why_on_purpose(vm, ban)})"
-        lift = in_shell(str(commands.clear_move(vm.id, node)), cluster.shell)
+        lift = in_shell(str(constraint_commands.clear_move(vm.id, node)), cluster.shell)
         yield f"{ban.id} keeps {vm.id} off {node}, {purpose}: remove it first with {lift}"
 
 
@@ -314,7 +314,7 @@ def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
         if lifted.kind is ConstraintKind.BAN and goes:
             yield f"remove {lifted.id}: {vm.id} may run on {lifted.node} again"
     if ran_on_before(vm, verdict.node):
-        yield commands.clear_node_history(vm.id, verdict.node).purpose
+        yield history_commands.clear_node_history(vm.id, verdict.node).purpose
     yield f"set a constraint: {vm.id} prefers {verdict.node}"
     if vm.id in verdict.expected_failures:
         yield f"Pacemaker tries to migrate {vm.id} live to {verdict.node}; that is expected to fail"

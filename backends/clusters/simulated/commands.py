@@ -14,7 +14,7 @@ from backends.clusters.simulated import cibadmin, node_faults, operations, resou
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
-from backends.model.commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
+from backends.model.commands.definition_commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
 from backends.model.replace import replace
 from backends.model.shutdown import SHUTDOWN
 from backends.model.update import START as START_UPDATE

@@ -39,7 +39,7 @@ from backends.model.cluster import (
     UnmanagedDomain,
     VMState,
 )
-from backends.model.commands import ROLLING_REBOOT
+from backends.model.commands.node_commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
 from backends.model.power import POWER_RUNS
 from backends.model.record import ABANDONED_AFTER_S, Life, Record

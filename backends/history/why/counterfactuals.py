@@ -13,8 +13,8 @@ from msgspec import Struct
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
-from backends.model import commands as build_commands
 from backends.model.cluster import Constraint
+from backends.model.commands import constraint_commands, op_commands, resource_commands
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
 from backends.model.timeline import Entry
@@ -93,7 +93,7 @@ def what_ifs(
     if left:
         names = ", ".join(each.id for each in left)
         yield Counterfactual(
-            f"without the leftover {names}", (build_commands.clear(vm.id),), without=left
+            f"without the leftover {names}", (constraint_commands.clear(vm.id),), without=left
         )
 
 
@@ -107,10 +107,10 @@ def _of_the_living(
         yield Counterfactual(what, (blocking,))
     if moving and not vm.maintenance:
         yield Counterfactual(
-            "with the VM in maintenance mode", (build_commands.set_maintenance(vm.id),)
+            "with the VM in maintenance mode", (resource_commands.set_maintenance(vm.id),)
         )
     if not vm.allow_migrate:
-        allowing = build_commands.set_meta(vm.id, "allow-migrate", "true")
+        allowing = resource_commands.set_meta(vm.id, "allow-migrate", "true")
         yield Counterfactual("with allow-migrate=true", (allowing,))
     timeout_s = next((each.took_s for each in chain if _timed_out(each, vm.id)), None)
     if timeout_s is not None and slowest_s is not None and slowest_s >= timeout_s:
@@ -119,7 +119,7 @@ def _of_the_living(
     for each in chain:
         if each.kind == "cleared" and each.vm == vm.id and each.node and _prefers(each):
             what = f"with {each.reason} kept until it had arrived"
-            yield Counterfactual(what, (build_commands.move(vm.id, each.node),))
+            yield Counterfactual(what, (constraint_commands.move(vm.id, each.node),))
 
 
 def _with_other_settings(decisive: TransitionInput) -> Iterator[Counterfactual]:
@@ -193,7 +193,7 @@ def _blocking(resource: VMResource) -> Command | None:
     """Set `on-fail=block` on both migration operations; `None` if the VM cannot have its own."""
     both = (resource.settings.migrate_to, resource.settings.migrate_from)
     known = [options for options in both if options is not None]
-    return build_commands.block_failed_migrations(resource.id, known) if len(known) == 2 else None
+    return op_commands.block_failed_migrations(resource.id, known) if len(known) == 2 else None
 
 
 STATUS_TIMED_OUT = 2

@@ -8,8 +8,8 @@ from lxml import etree
 
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
-from backends.model import commands
 from backends.model.cluster import ConstraintKind, NodeState, Obstacle
+from backends.model.commands import cib_commands, history_commands, node_commands, resource_commands
 from backends.model.explanation import Remainder
 from backends.model.timeline import Entry
 from backends.pacemaker.cib.locations import members_of
@@ -128,21 +128,21 @@ def _remainders(vm: str, chain: Sequence[Entry], newest: TransitionInput) -> Ite
         if resource == vm:
             text = f"{vm} still cannot run on {node}: {reason.partition(': ')[0]}"
             elsewhere = node not in active_on(newest, vm)  # a cleanup would restart it there
-            yield Remainder(text, str(commands.cleanup(vm, node)) if elsewhere else None)
+            yield Remainder(text, str(history_commands.cleanup(vm, node)) if elsewhere else None)
     named = {each.node for each in chain if each.kind == "standby"}
     for node, state in newest.nodes.items():
         if state is NodeState.STANDBY and (node in named or not active_on(newest, vm)):
-            command = str(commands.standby(node, on=False))
+            command = str(node_commands.standby(node, on=False))
             yield Remainder(f"{node} is still in standby", command, "b")
     own = next((each for each in newest.cib.vms if each.id == vm), None)
     if own is not None and (own.target_role or "").casefold() == _STOPPED:
-        command = str(commands.delete_meta(vm, "target-role"))
+        command = str(resource_commands.delete_meta(vm, "target-role"))
         yield Remainder(f"the target role of {vm} is still {own.target_role}", command)
     for each in () if active_on(newest, vm) else stopped_needs(vm, newest):
-        command = str(commands.delete_meta(each, "target-role"))
+        command = str(resource_commands.delete_meta(each, "target-role"))
         yield Remainder(f"{vm} needs {each}, whose target role is still Stopped", command)
     if newest.stops_all:
-        command = str(commands.set_option("stop-all-resources", "false"))
+        command = str(cib_commands.set_option("stop-all-resources", "false"))
         yield Remainder("stop-all-resources is still set", command)
     if not active_on(newest, vm):
         yield from _no_room(vm, newest)

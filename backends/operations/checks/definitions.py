@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.model.commands import VIRSH
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, Probe
 

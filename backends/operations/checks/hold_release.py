@@ -14,9 +14,9 @@ from backends.analysis.stops import (
     why_start_fences,
 )
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import LOST, Cluster, NodeState
+from backends.model.commands import resource_commands
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
@@ -164,7 +164,7 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
     edits = [*(hold.end for hold in release.holds), *release.edits]
     # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
     disabled = (vm.id for vm in backend.cluster.vms if vm.is_disabled and vm.nodes)
-    enabling = [commands.set_meta(name, "target-role", "Started") for name in disabled]
+    enabling = [resource_commands.set_meta(name, "target-role", "Started") for name in disabled]
     actions = await _predict(backend, release, [*enabling, *edits])
     evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
     acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))

@@ -23,7 +23,7 @@ from backends.analysis.moves.estimate import estimate_migration
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VM
-from backends.model.commands import LIBVIRT_URI, VIRSH
+from backends.model.commands.guest_commands import LIBVIRT_URI, VIRSH
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.migration import (
     USUAL_ROUTE,

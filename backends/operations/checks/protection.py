@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from backends.analysis.op_history import failed_migration
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import edit_marks, op_commands
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.vm_settings import Options
@@ -21,7 +21,7 @@ def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
     Each VM gets operations of its own, since one in a template would change other VMs too.
     """
     return tuple(
-        commands.permanent(commands.block_failed_migrations(vm.id, missing))
+        edit_marks.permanent(op_commands.block_failed_migrations(vm.id, missing))
         for vm in vms
         if (missing := _missing(vm))
     )

@@ -23,8 +23,8 @@ from backends.analysis.moves.estimate import (
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import edit_marks, history_commands, op_commands, resource_commands
 from backends.model.consent import MigrationTerms
 from backends.model.errors import NotPermitted
 from backends.model.migration import Estimate
@@ -201,7 +201,9 @@ async def derive_safeguards(
         if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
             safeguard = _fit(safeguard, vm, forecast)
         derived.append(safeguard)
-    holds = [commands.set_maintenance(name) for each in dependents.values() for name in each]
+    holds = [
+        resource_commands.set_maintenance(name) for each in dependents.values() for name in each
+    ]
     return Safeguards(
         vms=tuple(derived),
         permanent=terms.permanent,
@@ -256,7 +258,11 @@ async def _ask_permissions(
 ) -> tuple[dict[str, str], str | None]:
     """Return why this login may not protect and recover each VM, and why the permissions are
     unknown, if they are."""
-    recovery = (each(vm.id) for vm in vms for each in (commands.set_maintenance, commands.reprobe))
+    recovery = (
+        each(vm.id)
+        for vm in vms
+        for each in (resource_commands.set_maintenance, history_commands.reprobe)
+    )
     try:
         return {}, await backend.require_permission((*protections(vms), *recovery))
     except NotPermitted as error:
@@ -318,7 +324,9 @@ def list_overrides(
             vm = replace(vm, settings=replace(vm.settings, blocks_for_now=False))
         edits += filter(None, [_override(vm, safeguard)])
         if safeguard.protect and vm.settings.forgets_failures:
-            edits.append(commands.for_now(commands.set_meta(name, "failure-timeout", "0")))
+            edits.append(
+                edit_marks.for_now(resource_commands.set_meta(name, "failure-timeout", "0"))
+            )
     return tuple(edits)
 
 
@@ -335,7 +343,9 @@ def list_holds(
                 continue  # a hold would keep its own migration from being recovered, or from ending
             hold = plan_hold(cluster, name)
             if hold is not None and name not in acting and is_active(cluster, name):
-                holds.setdefault(hold.resource, commands.hold(hold.resource, safeguard.vm, why))
+                holds.setdefault(
+                    hold.resource, resource_commands.hold(hold.resource, safeguard.vm, why)
+                )
     return tuple(holds.values())
 
 
@@ -352,7 +362,7 @@ def list_releases(records: Iterable[Record]) -> list[Command]:
     """Return the edits that end the holds in these records. A guarded VM is left out, because it
     has to be probed first."""
     return [
-        commands.release(record.resource, record.maintenance.before)
+        resource_commands.release(record.resource, record.maintenance.before)
         for record in records
         if record.maintenance is not None and record.cause != record.resource
     ]
@@ -372,7 +382,7 @@ def _override(vm: VM, safeguard: Safeguard) -> Command | None:
     migrate_from = settings.migrate_from if blocks_from else None
     if migrate_to is None and migrate_from is None:
         return None
-    return commands.override_migration(
+    return op_commands.override_migration(
         vm.id,
         migrate_to,
         migrate_from,

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 
 from backends.analysis.health.sightings import advise_on_sighting, contradicts, describe_sighting
 from backends.backend import Backend
-from backends.model import commands as build
 from backends.model.cluster import LOST, VM, Cluster, HypervisorState, Node, NodeKind
+from backends.model.commands import cib_commands, node_commands, power_commands
 from backends.model.effects import probed_by
 from backends.model.errors import Refused
 from backends.model.meaning import Meaning, Verb
@@ -37,7 +37,7 @@ async def rule_out_copies(
     doubts = [
         doubt
         for node in backend.cluster.nodes
-        if build.confirm_fencing(node.name).meaning in meanings
+        if power_commands.confirm_fencing(node.name).meaning in meanings
         if (doubt := await _require_powered_off(backend, node.name)) is not None
     ]
     probed = {resource for resource, _ in probed_by(commands)}
@@ -135,11 +135,15 @@ async def _require_powered_off(backend: Backend, node: str) -> Unchecked | None:
 def find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
     """Yield the VMs that Pacemaker leaves alone now, and manages again after these commands."""
     meanings = {command.meaning for command in commands}
-    everything = cluster.maintenance and build.delete_option("maintenance-mode").meaning in meanings
+    everything = (
+        cluster.maintenance and cib_commands.delete_option("maintenance-mode").meaning in meanings
+    )
     if cluster.maintenance and not everything:
         return
     nodes = {
-        n.name for n in cluster.nodes if build.end_node_maintenance(n.name).meaning in meanings
+        n.name
+        for n in cluster.nodes
+        if node_commands.end_node_maintenance(n.name).meaning in meanings
     }
     resources = set(map(_name_released, meanings)) - {None}
     for vm in cluster.vms:

@@ -9,7 +9,8 @@ from backends.analysis.states import is_down
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.commands import delete_option, moves, set_option
+from backends.model.commands.cib_commands import delete_option, set_option
+from backends.model.commands.constraint_commands import moves
 from backends.model.effects import begins_maintenance, probed_by
 from backends.model.meaning import OPERATION_CHANGES, Verb
 from backends.model.plan import Action, Command, Verdict, VerdictKind

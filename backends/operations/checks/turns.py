@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.plan import Command
 from backends.model.text import all_of
 from backends.pacemaker.cib.dependencies import read_dependencies, read_ties
@@ -110,7 +110,7 @@ def list_turns(companions: Iterable[Companions], migrating: Collection[str]) -> 
             if vm not in each.primaries:
                 first = vm
         if turns:
-            yield commands.take_turns(turns)
+            yield constraint_commands.take_turns(turns)
 
 
 def describe_risks(companions: Companions) -> Iterator[str]:

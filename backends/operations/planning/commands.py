@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby, starmap
 
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import history_commands
 from backends.model.effects import probed_by
 from backends.model.meaning import CONFIGURATION_CHANGES, OPERATION_CHANGES, Verb
 from backends.model.plan import Action, ActionKind, Command
@@ -65,7 +65,7 @@ def list_writes(
         holds = list_holds(cluster, safeguards, migrating, {*acting, *migrating})
         return (*list_overrides(cluster, safeguards, migrating), *turns, *holds)
 
-    probes = starmap(commands.clear_node_history, safeguards.list_probes(actions))
+    probes = starmap(history_commands.clear_node_history, safeguards.list_probes(actions))
     exact = [each for each in probes if each not in drafted]
     # A VM that a later ban or preference moves gets its safeguards only then.
     placing = (e for e in drafted if not e.edit and e.meaning.verb in _PLACING)

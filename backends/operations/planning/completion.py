@@ -31,7 +31,7 @@ from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.commands import standby
+from backends.model.commands.node_commands import standby
 from backends.model.consent import MigrationTerms
 from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer, VmferryError

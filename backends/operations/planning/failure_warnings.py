@@ -14,7 +14,8 @@ from itertools import chain, starmap
 
 from backends.analysis.moves.verdict import make_plan
 from backends.backend import Backend
-from backends.model.commands import clear_node_history, moves
+from backends.model.commands.constraint_commands import moves
+from backends.model.commands.history_commands import clear_node_history
 from backends.model.errors import VmferryError
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.operations.checks.safeguards import Safeguards, choose_safeguards

@@ -15,8 +15,8 @@ from backends.analysis.moves.batches import Trip, needs_own_batch
 from backends.analysis.moves.histories import list_deletions
 from backends.analysis.moves.lanes import fill_lanes, find_turns
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import constraint_commands, edit_marks, history_commands
 from backends.model.effects import probed_by
 from backends.model.meaning import Verb
 from backends.model.plan import Command
@@ -85,7 +85,7 @@ def _may_be_on_drbd(backend: Backend, vm: str) -> bool:
 async def _may_serialize(backend: Backend, vms: Sequence[str]) -> bool:
     if len(vms) < 2:
         return False
-    return await may_send(backend, [commands.take_turns(dict.fromkeys(vms[1:], vms[0]))])
+    return await may_send(backend, [constraint_commands.take_turns(dict.fromkeys(vms[1:], vms[0]))])
 
 
 def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) -> list[Command]:
@@ -106,9 +106,12 @@ def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) 
         moves = [each for each in own if _read_targets(each)]
         targets = {vm: node for each in moves for vm, node in _read_targets(each).items()}
         keep = any(each.edit and each.edit.lasts for each in moves)
-        write = [commands.moves(targets, keep=keep), commands.take_turns(turns)]
+        write = [
+            constraint_commands.moves(targets, keep=keep),
+            constraint_commands.take_turns(turns),
+        ]
         joined += _join_refreshes(cluster, probed_by(own))
-        joined += commands.together(f"move {vms[0]}", write)
+        joined += edit_marks.together(f"move {vms[0]}", write)
         joined += [each for each in own if each.meaning.verb is Verb.CLEAR]
         places |= targets
     return joined
@@ -118,7 +121,7 @@ def _join_refreshes(cluster: Cluster, probed: Iterable[tuple[str, str | None]]) 
     stays = [(vm, node) for vm, node in probed if node is not None]
     deletions = list_deletions(cluster, stays)
     rest = [each for each in stays if each not in probed_by(deletions)]
-    return [*deletions, *(commands.clear_node_history(*each) for each in rest)]
+    return [*deletions, *(history_commands.clear_node_history(*each) for each in rest)]
 
 
 def _read_batches(drafted: Sequence[Command], places: Mapping[str, str]) -> list[dict[str, Trip]]:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
-from backends.model.commands import together
+from backends.model.commands.edit_marks import together
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.meaning import Verb
 from backends.model.overview import Editable, Fate, Row

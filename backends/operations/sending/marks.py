@@ -11,7 +11,7 @@ from string import punctuation
 from urllib.parse import quote
 
 from backends.model.cluster import Node
-from backends.model.commands import MARK_TIME, unmark_for_reboot
+from backends.model.commands.node_commands import MARK_TIME, unmark_for_reboot
 from backends.model.record import Record
 
 

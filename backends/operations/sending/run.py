@@ -25,9 +25,9 @@ from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal
-from backends.model import commands as build
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import history_commands
 from backends.model.consent import DEFAULT_TERMS, AcceptedLoss, MigrationTerms
 from backends.model.effects import begins_maintenance, meta_changed_by, moved_by, probed_by
 from backends.model.errors import (
@@ -462,7 +462,7 @@ class Run(Sender, frozen=True, kw_only=True):
 
     async def _refresh_stays(self, stays: Sequence[tuple[str, str]], *, at_once: bool) -> None:
         """Clear the history of each VM on its node. See `commands.clear_node_history`."""
-        refreshes = [build.clear_node_history(vm, node) for vm, node in stays]
+        refreshes = [history_commands.clear_node_history(vm, node) for vm, node in stays]
         while True:
             await self.wait_for_migrations()
             if predicted := await predict_side_effects(self.backend, refreshes):
@@ -481,7 +481,9 @@ class Run(Sender, frozen=True, kw_only=True):
         for vm, node in stays:
             if self.cluster.migrations:
                 raise Outdated("a migration has begun meanwhile")
-            await self.about(vm)._use_tool(build.clear_node_history(vm, node), Stage.PREPARING)
+            await self.about(vm)._use_tool(
+                history_commands.clear_node_history(vm, node), Stage.PREPARING
+            )
         await self._wait_for_probes(stays)
 
     async def _wait_for_probes(self, stays: Iterable[tuple[str, str]]) -> None:

@@ -17,10 +17,10 @@ from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.journal.intents import FenceTestIntent
 from backends.journal.store import Journal, JournalEntry, Note
-from backends.model import commands
 from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, Fencing
 from backends.model.cluster_shell import in_shell
+from backends.model.commands import power_commands
 from backends.model.errors import (
     CommandFailed,
     Refused,
@@ -129,8 +129,8 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         raise Refused("no other node could fence it", where=node)
     start, sbd = shutdown.start, survey.sbd.get(node)
     if sbd is not None and sbd.disks and sbd.starts_only_clean:
-        start = start or (commands.start_units(node, ["pacemaker"]),)
-        start = (commands.clear_sbd_slot(node, sbd.disks), *start)
+        start = start or (power_commands.start_units(node, ["pacemaker"]),)
+        start = (power_commands.clear_sbd_slot(node, sbd.disks), *start)
     warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
     if stays_off := why_stays_off(survey.fencing, node):
         warnings = (stays_off, *warnings)
@@ -138,7 +138,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
-    return FenceTest(commands.fence(node, others[0]), start, warnings, shutdown.unchecked)
+    return FenceTest(power_commands.fence(node, others[0]), start, warnings, shutdown.unchecked)
 
 
 def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:

@@ -12,7 +12,7 @@ from copy import deepcopy
 
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import cib_commands, constraint_commands
 from backends.model.effects import meta_changed_by, moved_by
 from backends.model.errors import BadAnswer
 from backends.model.meaning import ELEMENT_CHANGES, OPERATION_CHANGES, Meaning, Verb
@@ -92,7 +92,7 @@ class Editor:
         admin_epoch = int(self._root.get("admin_epoch", "0"))
         text = patches.format_patch(changes, admin_epoch, self.epoch + self.writes)
         self.writes += 1
-        return commands.patch(text, purpose)
+        return cib_commands.patch(text, purpose)
 
     def _open(self, name: str) -> etree._Element:
         """The resource, to be changed."""
@@ -288,7 +288,7 @@ def _find_pair(resource: etree._Element, name: str) -> etree._Element | None:
 
 def _find_turn(resource: etree._Element) -> etree._Element | None:
     orders = resource.getroottree().iterfind("configuration/constraints/rsc_order")
-    name = commands.turn_id(resource.get("id", ""))
+    name = constraint_commands.turn_id(resource.get("id", ""))
     return next((each for each in orders if each.get("id") == name), None)
 
 

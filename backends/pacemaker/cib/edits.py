@@ -10,7 +10,8 @@ from collections.abc import Iterable
 
 from lxml import etree
 
-from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION, unprobed_id
+from backends.model.commands.constraint_commands import SET_CONSTRAINTS, unprobed_id
+from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib import records

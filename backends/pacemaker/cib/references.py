@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from lxml import etree
 from msgspec import Struct
 
-from backends.model import commands
+from backends.model.commands import cib_commands, constraint_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.pacemaker.cib.dependencies import read_dependencies
@@ -19,7 +19,7 @@ _NAMING = ("rsc", "with-rsc", "first", "then")
 
 class Removal(Struct, frozen=True):
     detachments: tuple[Command, ...]
-    """They remove all references but that of `commands.end_probes`."""
+    """They remove all references but that of `constraint_commands.end_probes`."""
     deletions: tuple[Command, ...]
     dependents: tuple[str, ...]
     has_begun: bool
@@ -28,7 +28,7 @@ class Removal(Struct, frozen=True):
 
 def plan_removal(cib: bytes, name: str) -> Removal:
     """A group or a tag that would be empty goes too. Raises `Refused` and `BadAnswer`."""
-    root, unprobed = parse(cib, "cibadmin"), commands.unprobed_id(name)
+    root, unprobed = parse(cib, "cibadmin"), constraint_commands.unprobed_id(name)
     gone = _find_outermost(root, name)
     ids = {each.get("id", "") for each in gone.iter("*")} - {""}
     _require_unshared(root, gone, ids)
@@ -43,10 +43,10 @@ def plan_removal(cib: bytes, name: str) -> Removal:
     ids |= {tag.get("id", "") for tag in tags if tag.find("obj_ref") is None}
     constraints = {each.get("id"): each for each in root.iterfind("configuration/constraints/*")}
     has_begun = constraints.pop(unprobed, None) is not None
-    own = commands.delete_element(gone.tag, gone.get("id", ""), f"delete the resource {name}")
+    own = cib_commands.delete_element(gone.tag, gone.get("id", ""), f"delete the resource {name}")
     return Removal(
         (*(edit for each in constraints.values() for edit in _detach(each, ids, name)), *of_tags),
-        (commands.delete_constraint(unprobed), own),
+        (constraint_commands.delete_constraint(unprobed), own),
         dependents,
         has_begun,
     )
@@ -82,6 +82,6 @@ def _detach(element: etree._Element, ids: Collection[str], name: str) -> Iterato
     fewest = 2 if element.tag in ("rsc_order", "rsc_colocation") else 1
     if leaving and len(members) - len(leaving) >= fewest:
         xml = etree.tostring(element, encoding="unicode", with_tail=False)
-        yield commands.replace_element(xml, f"take {name} out of the {kind} {identity}")
+        yield cib_commands.replace_element(xml, f"take {name} out of the {kind} {identity}")
     elif leaving or any(element.get(attribute) in ids for attribute in _NAMING):
-        yield commands.delete_element(element.tag, identity, f"remove the {kind} {identity}")
+        yield cib_commands.delete_element(element.tag, identity, f"remove the {kind} {identity}")

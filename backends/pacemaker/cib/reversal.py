@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import cib_commands, resource_commands
 from backends.model.plan import Command
 from backends.pacemaker.xml import parse, primitives
 
@@ -35,15 +35,15 @@ def differ_in_parameters(before: tuple[str, ...], after: tuple[str, ...]) -> boo
 def list_reversals(before: bytes, after: bytes, vm: str) -> Iterator[Command]:
     (was_allowed, old), (is_allowed, new) = _read(before, vm), _read(after, vm)
     if was_allowed != is_allowed:
-        yield commands.restore_meta(vm, ALLOW_MIGRATE, was_allowed)
+        yield resource_commands.restore_meta(vm, ALLOW_MIGRATE, was_allowed)
     for name, each in new.items():
         kind = {"op": "operation", "nvpair": "parameter"}.get(each.tag)
         what = f"{kind} {each.get('name')} of {vm}" if kind else f"constraint {name}"
         if name not in old:
-            yield commands.delete_element(each.tag, name, f"remove the {what}")
+            yield cib_commands.delete_element(each.tag, name, f"remove the {what}")
         elif _describe(old[name]) != _describe(each):
             xml = etree.tostring(old[name], encoding="unicode", with_tail=False)
-            yield commands.replace_element(xml, f"restore the {what}")
+            yield cib_commands.replace_element(xml, f"restore the {what}")
 
 
 def _read(cib: bytes, vm: str) -> tuple[str | None, dict[str, etree._Element]]:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 from lxml import etree
 
-from backends.model.commands import ROLLING_REBOOT
+from backends.model.commands.node_commands import ROLLING_REBOOT
 from backends.pacemaker.config.nvpairs import Values
 from backends.pacemaker.config.rules import Node
 from backends.pacemaker.xml import primitives, truth

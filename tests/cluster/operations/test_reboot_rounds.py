@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import node_commands
 from lab import Lab
 from lab.pace import slowed
 from support.engine.acting import modify
@@ -146,7 +146,7 @@ def test_rolling_reboot_stops_on_failed_reboot_or_low_memory(
         assert f"has stopped at {third}" in stopped.said
         # By the plan if the memory was read again since, or else by the check before the move.
         assert "not fit" in stopped.said or "has 0.0 GiB free" in stopped.said
-        assert stopped.sent[-1] == str(commands.unmark_for_reboot(second))
+        assert stopped.sent[-1] == str(node_commands.unmark_for_reboot(second))
         vmferry.run(*CONTINUE)
 
 

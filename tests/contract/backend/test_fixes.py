@@ -8,8 +8,8 @@ from pathlib import Path
 
 from backends.doctor.examine import examine
 from backends.journal.store import Journal, JournalEntry
-from backends.model import commands
 from backends.model.cluster import Cluster, VMState
+from backends.model.commands import resource_commands
 from backends.model.plan import ActionKind
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage as Step
@@ -125,7 +125,7 @@ async def test_a_restart_that_was_confirmed_is_carried_to_its_end(
 ) -> None:
     journal, vm = Journal(tmp_path), stage.rebooting
     before = await boots(stage)
-    command = commands.set_parameter(vm, "migration_transport", "libssh2")
+    command = resource_commands.set_parameter(vm, "migration_transport", "libssh2")
     fix = VmFix(vm, (command,), True, ("migration_transport",))
     reports = await carry_out(apply_fix, stage.backend, fix, journal, allow_reboot=True)
     assert "restarted, as confirmed" in reports[-1].text

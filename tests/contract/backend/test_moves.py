@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Cluster, NodeState, VMState
+from backends.model.commands import constraint_commands
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
 from backends.operations import states as steps
@@ -128,7 +128,7 @@ async def test_the_commands_are_recorded(stage: Stage) -> None:
     vm, node = stage.migratable, stage.elsewhere(stage.migratable)
     await stage.backend.preview([vm], [node])
     with pytest.raises(CommandFailed, match="105"):
-        await writer.send(commands.move("no-such-vm", node))
+        await writer.send(constraint_commands.move("no-such-vm", node))
     await writer.send(Command(("crm_standby", "--node", node, "--update", "off"), "no standby"))
     sent = stage.backend.commands.sent
     assert [entry.number for entry in sent] == sorted({entry.number for entry in sent})

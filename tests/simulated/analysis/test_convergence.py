@@ -17,8 +17,8 @@ from backends.analysis.moves.forecast import (
 from backends.analysis.moves.progress import progress_text, track_passes
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.precopy import PreCopy
-from backends.model import commands
 from backends.model.cluster import VM, Migration, Phase, VMState
+from backends.model.commands import guest_commands
 from backends.model.replace import replace
 from support.precopy import duration_s
 
@@ -170,7 +170,7 @@ def test_the_help_is_the_downtime_that_a_whole_pass_needs_or_a_higher_limit() ->
     assert needed_downtime_ms(migration) == 6000
     assert suggest_speed(vm, migration) is None
     capped = replace(vm, migration_speed_bytes_per_s=100 * MiB)
-    assert suggest_speed(capped, migration) == commands.set_speed("web1-guest", "alpha", 243)
+    assert suggest_speed(capped, migration) == guest_commands.set_speed("web1-guest", "alpha", 243)
 
 
 async def test_on_a_cluster_the_stubborn_guest_is_named_and_the_downtime_helps() -> None:
@@ -181,7 +181,7 @@ async def test_on_a_cluster_the_stubborn_guest_is_named_and_the_downtime_helps()
         assert migration.iteration in (2, 3) and migration.deadline_s > 10
         boots = backend.world.guest("web1").boots
         needed_ms = needed_downtime_ms(migration)
-        await backend.writer.send(commands.set_downtime("web1", migration.source, needed_ms))
+        await backend.writer.send(guest_commands.set_downtime("web1", migration.source, needed_ms))
         await backend.advance(60)
         assert backend.cluster.vm("web1").node == migration.target
         assert backend.world.guest("web1").boots == boots

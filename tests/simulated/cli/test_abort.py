@@ -7,7 +7,7 @@ from typing import Literal
 import msgspec
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import commands as build_commands
+from backends.model.commands import constraint_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying, end_of
 from support.cli.schema import ProgressLine, ProposalSchema, Strict, VMStateSchema
@@ -38,12 +38,12 @@ def two_in_flight() -> SimulatedBackend:
     backend = calm(5.0)
     world = backend.world
     home = world.guest("build-7").host or ""
-    world.execute(build_commands.move("build-7", "bravo").argv)
+    world.execute(constraint_commands.move("build-7", "bravo").argv)
     world.advance(300)
     for vm, node in (("web1", "bravo"), ("build-7", home)):
         guest = world.guest(vm)
         guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 64e9, 3600.0
-        world.execute(build_commands.move(vm, node).argv)
+        world.execute(constraint_commands.move(vm, node).argv)
     world.advance(5)
     return backend
 
@@ -90,7 +90,7 @@ def displacing() -> SimulatedBackend:
     world.state.configured()
     world.advance(300)
     live.dirty_rate_bytes_per_s, live.migrate_to_timeout_s = 64e9, 3600.0
-    world.execute(build_commands.move("web1", "bravo").argv)
+    world.execute(constraint_commands.move("web1", "bravo").argv)
     world.advance(60)
     return backend
 
@@ -128,7 +128,7 @@ def test_abort_of_a_failed_and_blocked_migration_recovers_the_vm(vmferry: Vmferr
     backend = calm(20)
     backend.world.guest("web1").on_fail = "block"
     backend.world.fail_next_migration("web1")
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(60)
     boots = backend.world.guest("web1").boots
     ended = vmferry("abort", "web1", "--yes", on=backend)

@@ -14,7 +14,7 @@ from lxml import etree
 from backends.clusters.simulated import SimulatedBackend, World, cib, probes
 from backends.clusters.simulated.state import GiB
 from backends.doctor.checks.storage.disks import PLACES
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.findings import ProbeResult
 from backends.model.replace import replace
 from backends.operations.sending.run import Run
@@ -330,7 +330,7 @@ def test_the_doctor_has_one_error_and_no_restart_for_a_missing_transport(run, wo
 
 
 def set_role(world: World, role: str) -> None:
-    world.execute(commands.set_meta(BARE, "target-role", role).argv)
+    world.execute(resource_commands.set_meta(BARE, "target-role", role).argv)
     world.advance(120)
 
 

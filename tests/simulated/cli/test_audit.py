@@ -10,7 +10,7 @@ import pytest
 
 from backends.audit.run import audit
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.errors import Unreachable
 from backends.model.replace import replace
 from support.cli.fixtures import Vmferry
@@ -186,7 +186,7 @@ async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:
 async def test_a_ban_with_an_end_lets_an_audit_expire() -> None:
     async with healthy() as backend:
         assert not (await audit(backend)).may_expire
-        backend.world.execute(commands.ban("web2", "alpha", "PT2H").argv)
+        backend.world.execute(constraint_commands.ban("web2", "alpha", "PT2H").argv)
         await backend.refresh()
         assert (await audit(backend)).may_expire
 

@@ -8,7 +8,7 @@ import click
 import msgspec
 import pytest
 
-from backends.model import commands as build_commands
+from backends.model.commands import node_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of
 from support.cli.schema import ActionSchema, ProgressLine, ProposalSchema, Strict
@@ -137,7 +137,7 @@ def test_a_plan_that_the_scheduler_would_not_carry_out_ends_with_a_line_that_say
 ) -> None:
     backend = calm()
     for node in end_of(backend).nodes:
-        backend.world.execute(build_commands.standby(node.name, on=True).argv)
+        backend.world.execute(node_commands.standby(node.name, on=True).argv)
     before = written(backend)
     ended = vmferry("start", "staging", "--yes", "--json", on=backend)
     assert ended.code == 4

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from backends.model import commands
 from backends.model.checklist import Item, Status
+from backends.model.commands import node_commands
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import Checklist, advance, close
 from backends.operations.checklist.trips import Trip, plan_trip
@@ -114,7 +114,7 @@ def test_an_arrival_that_no_longer_holds_is_not_counted():
 def test_a_restart_without_consent_is_no_success():
     backend = calm()
     checklist = checklist_of(end_of(backend), "legacy-erp")
-    backend.world.execute(commands.standby("alpha", on=True).argv)
+    backend.world.execute(node_commands.standby("alpha", on=True).argv)
     backend.world.advance(600)
     [line] = close(checklist, end_of(backend), has_failed=False).vms
     assert line.status is Status.FAILED and "was restarted" in line.text

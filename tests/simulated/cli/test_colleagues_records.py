@@ -7,7 +7,7 @@ import math
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.effects import probed_by
 from support.cli.scene import calm, end_of
 from support.operations.scene import HookedWriter
@@ -67,7 +67,7 @@ def test_colleagues_maintenance_outlasts_a_refresh(vmferry):
 
     async def maintain(command):
         if probed_by([command]):
-            backend.world.execute(commands.set_maintenance("web1").argv)
+            backend.world.execute(resource_commands.set_maintenance("web1").argv)
 
     backend.writer = HookedWriter(backend.writer, maintain)
     ended = vmferry("refresh", "web1", "--yes", on=backend)

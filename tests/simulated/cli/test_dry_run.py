@@ -12,7 +12,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.intents import UnstandbyIntent
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying
 from support.workflow_helpers import written
@@ -21,14 +21,14 @@ from support.workflow_helpers import written
 def moved() -> SimulatedBackend:
     """A move has left its constraint on `web1`."""
     backend = calm()
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(600)
     return backend
 
 
 def in_standby() -> SimulatedBackend:
     backend = calm()
-    backend.world.execute(commands.standby("charlie", on=True).argv)
+    backend.world.execute(node_commands.standby("charlie", on=True).argv)
     backend.world.advance(600)
     return backend
 

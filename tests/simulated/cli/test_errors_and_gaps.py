@@ -3,14 +3,14 @@
 import json
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import commands
+from backends.model.commands import constraint_commands
 
 
 def test_why_and_report_quote_the_real_error(vmferry):
     def failed():
         backend = SimulatedBackend(3, 12, 1, 0, "calm")
         backend.world.fail_next_migration("web1")
-        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
         backend.world.advance(60)
         return backend
 

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 import pytest
 
-from backends.model import commands as build_commands
+from backends.model.commands import node_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, on
 from support.cli.schema import (
@@ -137,7 +137,7 @@ def test_by_standby_nothing_is_rebooted_unless_allowed(vmferry: Vmferry) -> None
 def test_a_node_that_is_empty_in_standby_is_just_what_was_wanted(vmferry: Vmferry) -> None:
     """As after a run that was killed, once what it had left open is finished."""
     backend = calm()
-    backend.world.execute(build_commands.standby("bravo", on=True).argv)
+    backend.world.execute(node_commands.standby("bravo", on=True).argv)
     backend.world.advance(600)
     assert on(backend, "bravo") == set()
     ended = vmferry("evacuate", "bravo", "--yes", "--json", on=backend)

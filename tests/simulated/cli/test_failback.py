@@ -10,7 +10,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.history import SimulatedHistory
 from backends.history import displaced
-from backends.model import commands
+from backends.model.commands import node_commands
 from backends.model.errors import Unreachable
 from backends.operations.workflows.evacuation import run as evacuation
 from support.cli.scene import on
@@ -71,7 +71,7 @@ def fail_after_rolling_reboot(site):
 
 
 def standby_by_hand(site):
-    site.by_hand(commands.standby(NODE, on=True))
+    site.by_hand(node_commands.standby(NODE, on=True))
     assert f"`vmferry failback {NODE}`" in site.type(f"unstandby {NODE}")
 
 

@@ -15,7 +15,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.format import Entry
 from backends.journal.intents import MoveIntent, UnstandbyIntent
 from backends.journal.store import Journal, JournalEntry
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of, on
 from support.cli.terminal import on_terminal
@@ -30,7 +30,7 @@ def leave_open(backend: SimulatedBackend, journal: Journal, vm_id: str, target: 
         cluster="demo", vm=vm_id, source=vm.node, target=target, at=time.time(), calls=calls(vm)
     )
     act = journal.create_entry(intent)
-    command = commands.move(vm_id, target)
+    command = constraint_commands.move(vm_id, target)
     act.note("moving", command.purpose, command=str(command))
     act.release()
     backend.world.execute(command.argv)

@@ -14,7 +14,7 @@ import pytest
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.clusters.simulated.state import FenceDevice
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands
 from support.app_operator import at_the_app
 from support.sizes import sized
 
@@ -53,13 +53,13 @@ def disturb(world, draw):
     elif fault == "libvirt":
         world.stop_libvirt(node)
     elif fault == "standby":
-        world.execute(commands.standby(node, on=True).argv)
+        world.execute(node_commands.standby(node, on=True).argv)
     elif fault == "ban":
-        world.execute(commands.ban(vm, node).argv)
+        world.execute(constraint_commands.ban(vm, node).argv)
     else:
         world.guest(vm).on_fail = "block"
         world.fail_next_migration(vm)
-        world.execute(commands.move(vm, node).argv)
+        world.execute(constraint_commands.move(vm, node).argv)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from backends.backend import Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import FenceDevice, MiB
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from support.sizes import sized
 from tui.cli.group import SECTIONS
 
@@ -19,7 +19,7 @@ def copy_for_ever(world):
     guest = world.guest("web1")
     guest.memory_bytes, guest.dirty_rate_bytes_per_s = 4096 * MiB, 64e9
     guest.migrate_to_timeout_s = 3600.0
-    world.execute(commands.move("web1", "bravo").argv)
+    world.execute(constraint_commands.move("web1", "bravo").argv)
     world.advance(5)
 
 
@@ -29,7 +29,7 @@ def crash_guest(world):
 
 
 def forbid_migration(world):
-    world.execute(commands.delete_meta("web1", "allow-migrate").argv)
+    world.execute(resource_commands.delete_meta("web1", "allow-migrate").argv)
 
 
 def crowd_alpha(world):

@@ -8,7 +8,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.operations.workflows.reboot.journal import unfinished_reboot
 from support.cli.scene import calm
 from support.workflow_helpers import found, written
@@ -40,7 +40,7 @@ def test_one_misspelt_name_stops_nothing(vmferry):
 
 def test_a_skipped_vm_that_still_runs_is_a_failure(vmferry):
     backend = calm()
-    backend.world.execute(commands.set_maintenance("web2").argv)
+    backend.world.execute(resource_commands.set_maintenance("web2").argv)
     ended = vmferry("stop", "web1,web2", "--yes", on=backend)
     assert ended.code == 1 and "skipped web2" in ended.err
 
@@ -106,7 +106,9 @@ def test_fixing_several_fails_only_if_one_stays_unfit(vmferry, other, code):
 def test_clear_removes_the_constraints_of_a_list_and_no_others(vmferry):
     backend = calm()
     for vm in ("web1", "web2", "ldap"):
-        backend.world.execute(commands.move_together({vm: backend.world.guest(vm).host}).argv)
+        backend.world.execute(
+            constraint_commands.move_together({vm: backend.world.guest(vm).host}).argv
+        )
     ended = vmferry("clear", "tag:web,dns1", "--yes", on=backend)
     assert ended.code == 0
     assert [each.vm for each in backend.world.state.constraints] == ["ldap"], ended.err

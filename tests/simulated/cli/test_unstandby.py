@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import commands as build_commands
+from backends.model.commands import node_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of, on
 from support.cli.schema import (
@@ -20,7 +20,7 @@ from support.cli.schema import (
 )
 from support.workflow_helpers import written
 
-ENDED = str(build_commands.delete_standby("charlie"))
+ENDED = str(node_commands.delete_standby("charlie"))
 
 
 class Place(Strict):
@@ -93,7 +93,7 @@ def test_it_is_asked_first_with_the_command(vmferry: Vmferry) -> None:
 def test_a_reboot_that_pacemaker_would_cause_takes_more_than_a_yes(vmferry: Vmferry) -> None:
     def preferring() -> SimulatedBackend:
         backend = calm()
-        backend.world.execute(build_commands.standby("charlie", on=True).argv)
+        backend.world.execute(node_commands.standby("charlie", on=True).argv)
         backend.world.advance(600)
         backend.world.guest("legacy-erp").preferences["charlie"] = 500
         return backend

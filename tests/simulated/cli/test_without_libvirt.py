@@ -5,7 +5,6 @@ import pytest
 from backends.analysis.moves.verdict import refusal
 from backends.clusters.simulated import snapshot
 from backends.clusters.simulated.probes import config_file
-from backends.model import commands
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -17,6 +16,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.commands import constraint_commands, node_commands
 from support.cli.scene import calm
 from support.cli.still_backend import StillBackend
 
@@ -24,9 +24,9 @@ from support.cli.still_backend import StillBackend
 def test_start_on_an_empty_node_without_libvirt_is_refused(vmferry):
     backend = calm()
     for command in (
-        commands.standby("charlie", on=True),
-        commands.standby("charlie", on=False),
-        commands.move("staging", "charlie"),
+        node_commands.standby("charlie", on=True),
+        node_commands.standby("charlie", on=False),
+        constraint_commands.move("staging", "charlie"),
     ):
         backend.world.execute(command.argv)
         backend.world.live_through(iter([900]))

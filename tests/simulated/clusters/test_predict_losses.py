@@ -8,9 +8,9 @@ from backends.audit.run import audit
 from backends.clusters.simulated import SimulatedBackend, excerpt
 from backends.clusters.simulated import losses as predict_losses
 from backends.clusters.simulated.scenarios import SCENARIOS
-from backends.model import commands
 from backends.model.audit import Loss
 from backends.model.cluster import Phase
+from backends.model.commands import constraint_commands
 
 
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS))
@@ -34,7 +34,7 @@ async def test_no_moment_of_a_migration_looks_like_a_lost_guest():
         target = next(
             n.name for n in backend.cluster.nodes if n.name != backend.cluster.vm("web1").node
         )
-        backend.world.execute(commands.move("web1", target).argv)
+        backend.world.execute(constraint_commands.move("web1", target).argv)
         phases = set()
         while backend.cluster.vm("web1").nodes != (target,) or backend.cluster.migrations:
             await backend.advance(0.25)

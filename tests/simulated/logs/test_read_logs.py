@@ -10,7 +10,7 @@ from backends.clusters.simulated.cib import FENCE_PASSWORD
 from backends.logs import reader as reading
 from backends.logs.merge import MergedLog
 from backends.logs.reader import LogPortion, read_logs, readable_nodes
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.findings import Facts, Probe
 from backends.model.logs import Level, LogLine, LogRequest, Source
 from backends.model.replace import replace
@@ -77,7 +77,7 @@ async def test_with_a_clock_2_s_ahead_the_cause_still_comes_before_its_effect() 
             if name not in (source, backend.world.state.dc)
         )
         backend.world.state.hosts[backend.world.state.dc or ""].clock_ahead_s = 2.0
-        backend.world.execute(commands.move("web1", target).argv)
+        backend.world.execute(constraint_commands.move("web1", target).argv)
         await backend.advance(60)
         reader = Reader(backend)
         await reader.run()

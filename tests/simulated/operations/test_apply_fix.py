@@ -10,8 +10,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal, JournalEntry
-from backends.model import commands
 from backends.model.cluster import VMState
+from backends.model.commands import constraint_commands, op_commands, resource_commands
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Finding, Fix, Report, State, Topic
 from backends.model.plan import Command
@@ -44,8 +44,8 @@ ON_FAIL = {"id": "web1-migrate_to", "name": "migrate_to", "interval": "0s", "on-
 HARMLESS = VmFix(
     "web1",
     (
-        commands.set_operation("web1", {**ON_FAIL, "timeout": "333s"}),
-        commands.set_operation(
+        op_commands.set_operation("web1", {**ON_FAIL, "timeout": "333s"}),
+        op_commands.set_operation(
             "web1",
             {"id": "web1-migrate_from", "name": "migrate_from", "interval": "0s", "timeout": "99s"},
         ),
@@ -55,7 +55,7 @@ HARMLESS = VmFix(
 )
 TRANSPORT = VmFix(
     "web1",
-    (commands.set_parameter("web1", "migration_transport", "tcp"),),
+    (resource_commands.set_parameter("web1", "migration_transport", "tcp"),),
     True,
     ("migration_transport",),
 )
@@ -69,7 +69,7 @@ async def still() -> AsyncIterator[SimulatedBackend]:
 
 
 def set_role(backend: SimulatedBackend, role: str) -> None:
-    typed(backend, *commands.set_meta("web1", "target-role", role).argv)
+    typed(backend, *resource_commands.set_meta("web1", "target-role", role).argv)
 
 
 async def stop(backend: SimulatedBackend) -> None:
@@ -93,13 +93,17 @@ def finding(check: str, *told: Command, vm: str = "web1", restarts: bool = False
 
 
 def test_fixes_that_restart_a_vm_are_separate_from_harmless_fixes() -> None:
-    allow = commands.set_meta("web1", "allow-migrate", "true")
+    allow = resource_commands.set_meta("web1", "allow-migrate", "true")
     report = Report(
         (
             finding("transport", *TRANSPORT.commands, restarts=True),
-            finding("leftover constraints", commands.clear("web1")),
+            finding("leftover constraints", constraint_commands.clear("web1")),
             finding("allow-migrate", allow),
-            finding("allow-migrate", commands.set_meta("db1", "allow-migrate", "true"), vm="db1"),
+            finding(
+                "allow-migrate",
+                resource_commands.set_meta("db1", "allow-migrate", "true"),
+                vm="db1",
+            ),
             Finding(
                 Topic.LIBVIRT,
                 "sockets",
@@ -112,7 +116,7 @@ def test_fixes_that_restart_a_vm_are_separate_from_harmless_fixes() -> None:
     )
     harmless, restarting = vm_fixes(report, "web1")
     # Once it may move live, what makes it move no longer reboots it.
-    assert harmless.commands == (allow, commands.clear("web1"))
+    assert harmless.commands == (allow, constraint_commands.clear("web1"))
     assert harmless.checks == ("leftover constraints", "allow-migrate")
     assert (restarting.restarts, restarting.when) == (True, When.AT_NEXT_STOP)
     assert [fix.vm for fix in vm_fixes(report)] == ["web1", "web1", "db1"]
@@ -129,7 +133,7 @@ async def test_a_fix_waits_for_the_migration_of_another_vm(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     away = next(n.name for n in backend.cluster.nodes if n.name != found(backend, "web2").node)
-    typed(backend, *commands.move("web2", away).argv)
+    typed(backend, *constraint_commands.move("web2", away).argv)
     await backend.advance(3)
     assert backend.cluster.migrations
 
@@ -155,7 +159,7 @@ async def test_fix_that_would_reboot_another_guest_is_refused(
         "it elsewhere",
     )
     await moved
-    fix = VmFix("legacy-erp", (commands.clear("legacy-erp"),), False, ("constraints",))
+    fix = VmFix("legacy-erp", (constraint_commands.clear("legacy-erp"),), False, ("constraints",))
     proposal, before = await propose_fixes(Context(backend, journal), [fix]), boots(backend)
     assert proposal.stopped == ("legacy-erp",)
     assert "legacy-erp" in str(await failure_of(carry_out(run_proposal, proposal, Consent())))
@@ -193,7 +197,7 @@ async def test_rejected_fix_closes_its_journal_entry(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     start = {"id": "web1-start", "name": "start", "interval": "0s", "timeout": "99s"}
-    wrong = VmFix("web1", (commands.set_operation("web1", start),), False, ("timeout",))
+    wrong = VmFix("web1", (op_commands.set_operation("web1", start),), False, ("timeout",))
     assert isinstance(
         await failure_of(carry_out(apply_fix, backend, wrong, journal)), CommandFailed
     )

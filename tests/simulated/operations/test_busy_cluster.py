@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend, snapshot
-from backends.model import commands
 from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
+from backends.model.commands import resource_commands
 from backends.model.errors import Refused
 from backends.operations.progress import Stage
 from backends.operations.supervising.supervisor import start_operation
@@ -54,7 +54,9 @@ async def count_checks(backend, journal, way, during_first=None):
             await during_first()
 
     async with start_operation(backend, journal, lambda _: None) as run:
-        await getattr(run, way)(commands.hold("web1", "web1"), Stage.PREPARING, check=check)
+        await getattr(run, way)(
+            resource_commands.hold("web1", "web1"), Stage.PREPARING, check=check
+        )
     assert found(backend, "web1").maintenance
     return next(checks)
 
@@ -172,7 +174,7 @@ async def test_move_is_refused_if_libvirt_hangs_after_the_plan(backend, journal,
 
 async def test_stop_is_refused_once_a_slow_libvirt_counts_as_hung(backend, journal, monkeypatch):
     delay_libvirt(monkeypatch, place(backend, "web1"), 3600)
-    stop = commands.set_meta("web1", "target-role", "Stopped")
+    stop = resource_commands.set_meta("web1", "target-role", "Stopped")
     async with start_operation(backend, journal, lambda _: None) as run:
         with pytest.raises(Refused, match=r"libvirt is hung .* would be fenced"):
             await run.allowing([*boots(backend)]).change(stop, Stage.CHANGING)

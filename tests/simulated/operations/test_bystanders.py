@@ -8,8 +8,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.commands import constraint_commands
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
 from backends.operations.supervising.rescue.ending import RescueMode
@@ -61,7 +61,7 @@ async def test_the_next_run_ends_the_holds_of_an_interrupted_abort(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     backend.world.guest("web1").dirty_rate_bytes_per_s = 1e12
-    typed(backend, *commands.move("web1", "charlie").argv)
+    typed(backend, *constraint_commands.move("web1", "charlie").argv)
     await until(lambda: any(each.percent for each in backend.cluster.migrations), "the copy")
     await cut_short(at(Stage.PROBING), rescue, backend, "web1", RescueMode.ABORT, journal)
     assert found(backend, "cache").maintenance

@@ -9,8 +9,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.commands import constraint_commands, node_commands, resource_commands
 from backends.model.errors import TimedOut
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress
@@ -44,7 +44,7 @@ async def test_a_standby_of_the_target_during_a_standby_is_guarded(
         migration = progress.migration
         if not target and migration is not None and (migration.percent or 0) > 10:
             vm, target = migration.vm, migration.target or ""
-            backend.world.execute(commands.standby(target, on=True).argv)
+            backend.world.execute(node_commands.standby(target, on=True).argv)
         return found(backend, vm or VM).maintenance
 
     way = EvacuationWay.STANDBY
@@ -59,7 +59,7 @@ async def test_scheduler_is_asked_about_changes_outside_the_configuration(
     """An attribute of the target's health, or of its shutdown, is part of the status alone."""
     home = found(backend, VM).node
     target = next(node.name for node in backend.cluster.nodes if node.name != home)
-    backend.world.execute(commands.move(VM, target).argv)
+    backend.world.execute(constraint_commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     arrivals = EndangeredCopies(backend)
     assert await arrivals.find([VM]) == frozenset()
@@ -67,7 +67,7 @@ async def test_scheduler_is_asked_about_changes_outside_the_configuration(
     backend.world.state.happened()
     await backend.refresh()
     assert await arrivals.find([VM]) == {VM}
-    backend.world.execute(commands.set_maintenance(VM).argv)
+    backend.world.execute(resource_commands.set_maintenance(VM).argv)
     await backend.refresh()
     assert await arrivals.find([VM]) == frozenset()
 
@@ -83,7 +83,7 @@ async def test_without_the_scheduler_a_failure_beside_the_copy_counts_as_a_dange
     homes = {found(backend, vm).node for vm in (VM, other)}
     target = next(node.name for node in backend.cluster.nodes if node.name not in homes)
     for vm in (VM, other):
-        backend.world.execute(commands.move(vm, target).argv)
+        backend.world.execute(constraint_commands.move(vm, target).argv)
     await until(lambda: sum(bool(m.percent) for m in backend.cluster.migrations) == 2, "copies")
     monkeypatch.setattr(backend, "simulate", time_out)
     arrivals = EndangeredCopies(backend)

@@ -6,8 +6,8 @@ import pytest
 
 from backends.aio.race import cancel
 from backends.clusters.simulated import probes
-from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.commands import cib_commands, resource_commands
 from backends.model.errors import Refused
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.change.commands import plan_change
@@ -46,7 +46,7 @@ async def move_by_hand(backend, vm, node):
 
 async def stop_by_hand(backend, vms):
     for name in vms:
-        typed(backend, *commands.set_meta(name, "target-role", "Stopped").argv)
+        typed(backend, *resource_commands.set_meta(name, "target-role", "Stopped").argv)
     await backend.advance(60)
 
 
@@ -120,7 +120,7 @@ async def test_a_new_order_between_vms_that_migrate_together_is_refused(backend,
 
 async def test_a_move_that_can_no_longer_be_protected_is_refused(backend, journal):
     proposal = await planned_move(backend, "web1", "bravo", journal)
-    typed(backend, *commands.set_option("enable-startup-probes", "false").argv)
+    typed(backend, *cib_commands.set_option("enable-startup-probes", "false").argv)
     error = await failure_of(confirm_and_run(proposal))
     assert isinstance(error, Refused) and "enable-startup-probes" in str(error)
     assert not written(backend)

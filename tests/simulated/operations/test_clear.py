@@ -8,7 +8,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import Progress, Stage
@@ -43,7 +43,7 @@ async def held_away(backend: SimulatedBackend) -> tuple[str, str]:
     home = place(backend, VM)
     away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
     assert home is not None
-    typed(backend, *commands.move(VM, away).argv)
+    typed(backend, *constraint_commands.move(VM, away).argv)
     backend.world.guest(VM).preferences[home] = 500
     await until(lambda: place(backend, VM) == away and not backend.cluster.migrations, "it away")
     return home, away
@@ -91,7 +91,7 @@ async def test_clear_deletes_old_history_before_a_vm_migrates_back(
     home, _ = await held_away(backend)
     before, proposal = boots(backend), await shown(backend, journal)
     await confirm_and_run(proposal)
-    assert str(commands.clear_node_history(VM, home)) in written(backend)
+    assert str(history_commands.clear_node_history(VM, home)) in written(backend)
     assert written_as_planned(backend) == [*map(str, proposal.commands)]
     await until(lambda: place(backend, VM) == home and not backend.cluster.migrations, "it home")
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])

@@ -10,7 +10,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.plan import Command
 from backends.operations.progress import Progress
 from backends.operations.workflows.evacuation.fates import EvacuationWay
@@ -37,7 +37,7 @@ async def everywhere(backend: SimulatedBackend, journal: Journal, vm: str) -> st
 
 
 async def stopped(backend: SimulatedBackend, vm: str) -> None:
-    argv = commands.set_meta(vm, "target-role", "Stopped").argv
+    argv = resource_commands.set_meta(vm, "target-role", "Stopped").argv
     assert backend.world.execute(argv).exit_status == 0
     await until(lambda: place(backend, vm) is None, f"{vm} stopped")
 
@@ -53,7 +53,7 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
 
     async def colleague_moves(command: Command) -> None:
         if "--refresh" in command.argv and place(backend, "db-primary") == where:
-            argv = commands.move("db-primary", target).argv
+            argv = constraint_commands.move("db-primary", target).argv
             assert backend.world.execute(argv).exit_status == 0
             await backend.refresh()
             await until(lambda: backend.cluster.migration("db-primary"), "the colleague's")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.journal.store import Journal, constraint_times
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.text import moment_text
 from support.app_operator import at_the_app
 from support.operations.acts import move
@@ -17,7 +17,7 @@ async def test_a_constraint_that_a_move_of_ours_has_left_is_dated(journal: Journ
         assert constraint_times(journal, backend.cluster) == {}
         await carry_out(move, backend, "web1", away, journal, keep=True)
         other = next(n.name for n in backend.cluster.nodes if n.name != place(backend, "build-7"))
-        backend.world.execute(commands.move("build-7", other).argv)
+        backend.world.execute(constraint_commands.move("build-7", other).argv)
         await backend.refresh()
         assert found(backend, "web1").constraints and found(backend, "build-7").constraints
         (act,) = (each for each in journal.finished(backend.cluster) if each.kind == "move")

@@ -8,7 +8,7 @@ import pytest
 
 from backends.audit.impact import audit_moves
 from backends.model.audit import PlannedMoves
-from backends.model.commands import move
+from backends.model.commands.constraint_commands import move
 from backends.operations.checks import measurements
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.proposal import propose_evacuation

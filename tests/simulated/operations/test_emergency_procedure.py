@@ -4,7 +4,7 @@ import re
 import shlex
 from string import Template
 
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.supervising.rescue.run import plan_rescue
 from support.operations.scene import calm, typed
@@ -20,11 +20,15 @@ def list_documented_changes(**names):
 
 async def test_manual_has_the_commands_of_an_abort_in_their_order():
     async with calm() as backend:
-        typed(backend, *commands.move("web1", "bravo").argv)
+        typed(backend, *constraint_commands.move("web1", "bravo").argv)
         await backend.advance(3)
         vm = found(backend, "web1")
         plan = await plan_rescue(backend, vm, RescueMode.ABORT)
-    sent = [[word.replace(commands.HELD, "true") for word in c.argv] for c in plan.commands]
+    sent = [
+        [word.replace(resource_commands.HELD, "true") for word in c.argv] for c in plan.commands
+    ]
     # vmferry names the node only if it finds deliberate bans. The manual always spares them.
-    sent[sent.index([*commands.clear("web1").argv])] = [*commands.clear_move("web1", "bravo").argv]
+    sent[sent.index([*constraint_commands.clear("web1").argv])] = [
+        *constraint_commands.clear_move("web1", "bravo").argv
+    ]
     assert list_documented_changes(VM="web1", DOMAIN=vm.domain, TARGET="bravo") == sent

@@ -8,7 +8,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal, JournalEntry
-from backends.model import commands
+from backends.model.commands import constraint_commands, history_commands, node_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.findings import Finding, Report, Topic
 from backends.model.findings import State as DoctorState
@@ -34,14 +34,14 @@ from support.workflow_helpers import (
     written_as_planned,
 )
 
-ENDED = str(commands.delete_standby("charlie"))
+ENDED = str(node_commands.delete_standby("charlie"))
 
 
 @pytest.fixture
 async def backend() -> AsyncIterator[SimulatedBackend]:
     """Charlie is in standby, and empty."""
     async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
-        typed(backend, *commands.standby("charlie", on=True).argv)
+        typed(backend, *node_commands.standby("charlie", on=True).argv)
         there = backend.cluster.vms
         await until(
             lambda: (
@@ -67,7 +67,7 @@ async def test_resume_does_not_end_standby_during_a_migration(
 ) -> None:
     act = await killed(backend, journal)
     away = "bravo" if place(backend, "web1") == "alpha" else "alpha"
-    typed(backend, *commands.move("web1", away).argv)
+    typed(backend, *constraint_commands.move("web1", away).argv)
     await backend.refresh()
     await until(lambda: backend.cluster.migration("web1"), "web1 in flight")
 
@@ -85,11 +85,11 @@ async def test_old_history_is_deleted_before_a_vm_fails_back(
 ) -> None:
     """As with a move: an earlier stay there could have the guest restarted during its copy."""
     before = boots(backend)
-    typed(backend, *commands.move("build-7", "charlie").argv)
+    typed(backend, *constraint_commands.move("build-7", "charlie").argv)
     await backend.refresh()
     proposal = await propose_unstandby(Context(backend, journal), "charlie")
     await confirm_and_run(proposal)
-    assert str(commands.clear_node_history("build-7", "charlie")) in written(backend)
+    assert str(history_commands.clear_node_history("build-7", "charlie")) in written(backend)
     assert written_as_planned(backend) == [*map(str, proposal.commands)]
     assert place(backend, "build-7") == "charlie"
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])

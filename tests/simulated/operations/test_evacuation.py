@@ -12,7 +12,7 @@ from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.generator import remember_migration
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands, resource_commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Command
 from backends.operations.execution import run_proposal
@@ -171,7 +171,7 @@ async def test_a_vm_that_came_just_before_the_standby_leaves_as_well(
     await backend.refresh()
 
     async def come(command: Command) -> None:
-        if command == commands.standby("charlie", on=True):
+        if command == node_commands.standby("charlie", on=True):
             put([min(names)], "charlie")
 
     backend.writer = HookedWriter(backend.writer, come)
@@ -274,7 +274,7 @@ async def test_stopped_evacuation_reports_vm_locations_without_failing(
 async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    backend.world.execute(commands.set_meta("files", "is-managed", "false").argv)
+    backend.world.execute(resource_commands.set_meta("files", "is-managed", "false").argv)
     await backend.refresh()
     plan = await plan_evacuation(backend, "charlie")
     assert plan.having(VM_BY_VM, Outcome.STAY) == ("files",)
@@ -288,7 +288,7 @@ async def test_refused_evacuation_gives_the_reason() -> None:
     async with SimulatedBackend(3, 16, 1, speed=0, scenario="calm") as backend:
         with pytest.raises(Unknown, match="no node 'zulu'"):
             await plan_evacuation(backend, "zulu")
-        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
         await backend.advance(3)
         for node in ("alpha", "bravo"):
             with pytest.raises(Refused, match="web1 is being migrated"):
@@ -297,7 +297,7 @@ async def test_refused_evacuation_gives_the_reason() -> None:
         await backend.advance(1)
         with pytest.raises(Refused, match="libvirt is down on charlie"):
             await plan_evacuation(backend, "charlie")
-        backend.world.execute(commands.standby("charlie", on=True).argv)
+        backend.world.execute(node_commands.standby("charlie", on=True).argv)
         await backend.advance(1)
         with pytest.raises(Refused, match="already in standby"):
             await plan_evacuation(backend, "charlie")
@@ -392,7 +392,7 @@ async def test_interrupted_end_of_standby_is_resumed(
 
 async def test_read_only_sends_nothing(tmp_path: Path) -> None:
     looking = SimulatedBackend(3, 16, 1, speed=60, scenario="calm", read_only=True)
-    typed(looking, *commands.standby("bravo", on=True).argv)
+    typed(looking, *node_commands.standby("bravo", on=True).argv)
     looking.world.advance(600)
     async with looking as backend:
         for run in (

@@ -11,8 +11,8 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend, node_faults
 from backends.clusters.simulated.state import FenceDevice
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Fencing, StaleSource
+from backends.model.commands import node_commands
 from backends.model.errors import Refused, TimedOut, WorkflowFailed
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows import fence_test
@@ -31,7 +31,7 @@ from support.workflow_helpers import carry_out, confirm_and_run, failure_of, unf
 async def backend() -> AsyncIterator[SimulatedBackend]:
     """Charlie is in standby, and empty."""
     cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
-    cluster.world.execute(commands.standby("charlie", on=True).argv)
+    cluster.world.execute(node_commands.standby("charlie", on=True).argv)
     cluster.world.advance(300)
     async with living(cluster) as backend:
         yield backend
@@ -114,7 +114,7 @@ async def test_harmful_fence_test_is_refused(backend: SimulatedBackend) -> None:
     await backend.advance(30)
     with pytest.raises(Refused, match=r"quorum|out of service"):
         await plan_fence_test(backend, "charlie")
-    typed(backend, *commands.standby("charlie", on=False).argv)
+    typed(backend, *node_commands.standby("charlie", on=False).argv)
 
 
 async def test_a_slow_fencing_is_followed_to_its_end(
@@ -140,7 +140,7 @@ async def test_a_slow_fencing_is_followed_to_its_end(
 
 
 async def test_a_node_that_a_colleague_works_on_is_not_fenced(backend: SimulatedBackend) -> None:
-    typed(backend, *commands.mark_for_reboot("charlie", "other@elsewhere since noon").argv)
+    typed(backend, *node_commands.mark_for_reboot("charlie", "other@elsewhere since noon").argv)
     await backend.refresh()
     with pytest.raises(Refused, match="rolling reboot of other@elsewhere"):
         await plan_fence_test(backend, "charlie")

@@ -12,7 +12,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.intents import FixIntent, MoveIntent
 from backends.journal.store import Journal, Note, recognizes
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.replace import replace
 from backends.operations.resume import find_interrupted
 from support.operations.scene import living
@@ -36,7 +36,7 @@ def leave_a_move_open(backend: SimulatedBackend, journal: Journal) -> Path:
         cluster=cluster.name, vm="web1", source=vm.node, target="bravo", at=1.8e9, calls=calls
     )
     entry = journal.create_entry(intent, cluster)
-    command = commands.move("web1", "bravo")
+    command = constraint_commands.move("web1", "bravo")
     entry.write(Note(cluster.taken_at, "moving", command.purpose, str(command)))
     entry.release()
     backend.world.execute(command.argv)
@@ -117,7 +117,7 @@ async def test_a_twin_that_made_the_same_move_later_finishes_it_only_after_askin
 ) -> None:
     leave_a_move_open(cluster_of(400), journal)
     twin = cluster_of(1)
-    twin.world.execute(commands.move("web1", "bravo").argv)
+    twin.world.execute(constraint_commands.move("web1", "bravo").argv)
     twin.world.advance(600)
     async with twin:
         unasked = find_interrupted(twin, journal)

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import Phase
+from backends.model.commands import resource_commands
 from backends.operations.supervising.rescue.ending import RescueMode
 from support.operations.acts import move, rescue
 from support.operations.scene import calm, place, running_on, typed
@@ -20,7 +20,7 @@ async def backend():
     """Yield a cluster in which a colleague's copy of a minute has just begun."""
     async with calm() as backend:
         for name in running_on(backend, TARGET):
-            typed(backend, *commands.set_meta(name, "target-role", "Stopped").argv)
+            typed(backend, *resource_commands.set_meta(name, "target-role", "Stopped").argv)
         await backend.advance(60)
         guest = backend.world.guest(VM)
         guest.memory_bytes, guest.migration_speed_bytes_per_s = 600 << 20, 10 << 20

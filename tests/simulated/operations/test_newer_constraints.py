@@ -8,7 +8,7 @@ import pytest
 
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
 from backends.operations.supervising.rescue.ending import RescueMode
@@ -38,12 +38,12 @@ async def move_by_hand(backend, mode=None):
     if mode is RescueMode.RECOVER:
         backend.world.guest("web1").on_fail = "block"
         backend.world.fail_next_migration("web1")
-    typed(backend, *commands.move("web1", "bravo").argv)
+    typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await backend.advance(3 if mode in (RescueMode.ABORT, RescueMode.GUARD) else 300)
 
 
 async def ban_by_hand(backend, vm="web1", node="charlie"):
-    typed(backend, *commands.ban(vm, node).argv)
+    typed(backend, *constraint_commands.ban(vm, node).argv)
     await backend.refresh()
 
 
@@ -90,7 +90,7 @@ async def test_resumed_clear_keeps_and_names_newer_ban(backend, journal, is_old)
     await move_by_hand(backend)
     await cut_short(is_clearing, clear, backend, "web1", journal)
     for entry in journal.interrupted():  # killed between the note and the command
-        entry.note(Stage.CLEARING, "clear", command=str(commands.clear("web1")))
+        entry.note(Stage.CLEARING, "clear", command=str(constraint_commands.clear("web1")))
         entry.release()
     await ban_by_hand(backend)
     if is_old:
@@ -112,7 +112,7 @@ async def test_doctors_fix_keeps_ban_set_after_its_plan(backend, journal):
 async def test_evacuation_keeps_a_colleagues_move_to_the_planned_target(backend, journal):
     proposal = await propose_evacuation(Context(backend, journal), "alpha")
     [target] = [each.node for each in proposal.plan.moves if each.vm == "web1"]
-    backend.world.execute(commands.move("web1", target).argv)
+    backend.world.execute(constraint_commands.move("web1", target).argv)
     await backend.advance(600)
     await confirm_and_run(proposal)
     assert constraint_ids(backend) == ["cli-prefer-web1"]

@@ -4,7 +4,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
-from backends.model import commands
+from backends.model.commands import node_commands, power_commands
 from backends.model.reboot import Pause, RollingReboot
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.fence_test import propose_fence_test
@@ -79,7 +79,7 @@ async def test_continue_warns_if_the_next_command_reboots_own_node(backend, jour
 
 async def test_warning_names_the_command_that_starts_the_cluster(backend):
     await run_on(backend, "bravo")
-    start = commands.start_units("bravo", ["pacemaker"])
+    start = power_commands.start_units("bravo", ["pacemaker"])
     reboot = RollingReboot(("bravo",), "", ("reboot",), starts=(start,))
     (text,) = reboot_warnings(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
     assert "run `systemctl start pacemaker`, then `vmferry rolling-reboot --continue`" in text
@@ -94,7 +94,7 @@ async def test_node_that_does_not_answer_is_not_ruled_out(backend):
 
 
 async def test_fence_test_warns_only_on_the_fenced_node(backend, journal):
-    typed(backend, *commands.standby("charlie", on=True).argv)
+    typed(backend, *node_commands.standby("charlie", on=True).argv)
     backend.world.advance(300)
     await backend.refresh()
     await run_on(backend, "bravo")

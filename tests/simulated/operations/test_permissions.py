@@ -9,8 +9,8 @@ import pytest
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands as build_commands
 from backends.model.change import ChangeKind
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import NotPermitted
 from backends.model.plan import Command
 from backends.operations.supervising.rescue.ending import RescueMode
@@ -48,7 +48,7 @@ async def empty(backend, journal):
 
 
 async def abort(backend, journal):
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     while not (migration := backend.cluster.migration("web1")) or migration.phase != "copying":
         await backend.advance(0.5)
     await carry_out(rescue, backend, "web1", RescueMode.ABORT, journal)
@@ -60,7 +60,7 @@ async def restart(backend, journal):
 
 
 async def unstandby(backend, journal):
-    backend.world.execute(build_commands.standby("alpha", on=True).argv)
+    backend.world.execute(node_commands.standby("alpha", on=True).argv)
     await backend.advance(1)
     while backend.cluster.migrations:
         await backend.advance(1)

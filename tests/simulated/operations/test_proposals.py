@@ -13,9 +13,9 @@ from backends.clusters.simulated import SimulatedBackend, resources
 from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import VM, Cluster, Phase, VMState
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import Command
@@ -87,7 +87,7 @@ async def copying(context: Context) -> Context:
     backend = context.backend
     guest = backend.world.guest("web1")
     guest.migration_speed_bytes_per_s, guest.migrate_to_timeout_s = 1024, 1e6
-    typed(backend, *commands.move("web1", "bravo").argv)
+    typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await until(lambda: any(m.phase is Phase.COPYING for m in backend.cluster.migrations), "a copy")
     return context
 
@@ -207,7 +207,7 @@ def restart_cache(backend: SimulatedBackend) -> None:
     """Have Pacemaker restart it for a cause that the configuration does not show."""
     guest = backend.world.guest("cache")
     guest.started_with = {**guest.parameters, "migration_transport": "unix"}
-    typed(backend, *commands.set_meta("cache", "target-role", "Started").argv)
+    typed(backend, *resource_commands.set_meta("cache", "target-role", "Started").argv)
 
 
 def copy_cache(backend: SimulatedBackend) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, guest_commands
 from backends.operations.supervising.rescue.jobs import tune_migration
 from support.operations.acts import move, planned_move
 from support.operations.scene import boots, rebooted
@@ -18,7 +18,7 @@ async def test_a_protected_vm_is_blocked_and_not_restarted_by_a_failure(
     assert found(backend, "web1").migrate_to_on_fail == "block"
     before = boots(backend)
     backend.world.fail_next_migration("web1")
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     await backend.advance(60)
     assert found(backend, "web1").state.value == "blocked"
     assert not rebooted(backend, before)
@@ -36,7 +36,7 @@ async def test_the_allowed_downtime_reaches_the_copy(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     vm = found(backend, "web1")
-    command = commands.set_downtime(vm.domain or "", vm.node or "", 900)
+    command = guest_commands.set_downtime(vm.domain or "", vm.node or "", 900)
     reports = await carry_out(tune_migration, backend, journal, "web1", command)
     assert reports[-1].stage.value == "done"
     assert backend.world.guest("web1").downtime_limit_s == 0.9

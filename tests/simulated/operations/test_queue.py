@@ -13,8 +13,8 @@ from backends.analysis.moves.queue import ItemState, Move, QueueState
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
-from backends.model import commands as build_commands
 from backends.model.cluster import Phase
+from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
@@ -170,7 +170,7 @@ async def test_old_history_on_the_target_is_deleted_first(
     plan = await planned_move(backend, "web1", home, journal)
     await carry_out(queue_of(plan).run)
     sent = written_as_planned(backend)[before:]
-    assert str(build_commands.clear_node_history("web1", home)) in sent
+    assert str(history_commands.clear_node_history("web1", home)) in sent
     assert sent == [str(command) for command in plan.commands]
 
 
@@ -179,7 +179,7 @@ async def test_nothing_is_sent_during_a_colleagues_migration(
 ) -> None:
     """Pacemaker would plan anew, and may restart the guest that was just copied."""
     async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
-        backend.world.execute(build_commands.move("db-primary", "bravo").argv)
+        backend.world.execute(constraint_commands.move("db-primary", "bravo").argv)
         await backend.refresh()
         await until(lambda: backend.cluster.migration("db-primary"), "the other migration")
         queue = await to_bravo(backend, journal, "web1")

@@ -13,8 +13,8 @@ import pytest
 from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Intent, Journal, JournalEntry
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
@@ -38,7 +38,7 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
 
 
 async def colleague_moves(backend: SimulatedBackend, vm: str, node: str) -> None:
-    argv = commands.move(vm, node).argv
+    argv = constraint_commands.move(vm, node).argv
     assert backend.world.execute(argv).exit_status == 0
     await backend.refresh()
     await until(lambda: backend.cluster.migration(vm), f"{vm} in flight")
@@ -73,7 +73,7 @@ async def test_move_that_cannot_begin_does_not_block_earlier_moves(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
-    typed(backend, *commands.set_meta("build-7", "allow-migrate", "false").argv)
+    typed(backend, *resource_commands.set_meta("build-7", "allow-migrate", "false").argv)
     await backend.refresh()
     assert "build-7" in str(await failure_of(carry_out(queue.run)))
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}

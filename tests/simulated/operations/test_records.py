@@ -8,7 +8,7 @@ from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import HealthInputs, ProblemKind
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, op_commands, resource_commands
 from backends.model.errors import Refused
 from backends.model.findings import State
 from backends.model.migration import MigrationPolicy
@@ -95,7 +95,7 @@ async def test_next_move_reverts_records_of_an_abandoned_move(backend, journal, 
 async def test_clear_keeps_a_setting_that_a_colleague_has_changed(backend, journal, theirs):
     await abandon(backend, journal)
     edit = '<primitive id="web1"><operations><op id="web1-migrate_to" on-fail="stop"/></operations>'
-    typed(backend, *commands.SET_OPERATION, f"{edit}</primitive>")
+    typed(backend, *op_commands.SET_OPERATION, f"{edit}</primitive>")
     await backend.refresh()
     await carry_out(clear, backend, "web1", theirs)
     vm = found(backend, "web1")
@@ -105,7 +105,7 @@ async def test_clear_keeps_a_setting_that_a_colleague_has_changed(backend, journ
 
 async def test_a_ban_that_was_set_after_the_plan_is_not_lifted(backend, journal):
     proposal = await planned_move(backend, "web1", "bravo", journal)
-    typed(backend, *commands.ban("web1", "bravo").argv)
+    typed(backend, *constraint_commands.ban("web1", "bravo").argv)
     await backend.refresh()
     error = await failure_of(confirm_and_run(proposal))
     assert isinstance(error, Refused) and "cli-ban-web1-on-bravo" in str(error)
@@ -126,7 +126,7 @@ async def test_without_tuning_a_copy_that_cannot_arrive_is_given_up_early(backen
 
 def maintain_once_held(backend, name):
     """Let a colleague put the VM into maintenance mode as soon as vmferry holds it."""
-    due = [commands.set_maintenance(name)]
+    due = [resource_commands.set_maintenance(name)]
 
     def on_progress(_):
         if due and backend.world.guest(name).maintenance:

@@ -12,7 +12,7 @@ from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import State
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, history_commands, resource_commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
 from backends.operations.progress import Progress, Stage
@@ -53,7 +53,7 @@ async def sent_away(backend: SimulatedBackend) -> str:
     """A colleague moves the VM; the node where it is, as soon as it is being copied."""
     home = place(backend, VM) or ""
     target = next(node.name for node in backend.cluster.nodes if node.name != home)
-    backend.world.execute(commands.move(VM, target).argv)
+    backend.world.execute(constraint_commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     return home
 
@@ -69,7 +69,9 @@ async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
     await guard
     assert "not restarted" in told
     assert place(backend, VM) == home
-    assert [sent for sent in written(backend) if "--refresh" in sent] == [str(commands.reprobe(VM))]
+    assert [sent for sent in written(backend) if "--refresh" in sent] == [
+        str(history_commands.reprobe(VM))
+    ]
     assert rebooted(backend, before) == set()
     assert left_behind(backend) == []
 
@@ -81,16 +83,16 @@ async def test_rescue_leaves_vm_alone_once_its_maintenance_has_ended(
 
     async def colleague_recovers(command: Command) -> None:
         if is_clearing(command) and found(backend, VM).maintenance:
-            backend.world.execute(commands.clear(VM).argv)
-            backend.world.execute(commands.reprobe(VM).argv)
+            backend.world.execute(constraint_commands.clear(VM).argv)
+            backend.world.execute(history_commands.reprobe(VM).argv)
             await backend.refresh()
             await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")
-            backend.world.execute(commands.restore_maintenance(VM, None).argv)
+            backend.world.execute(resource_commands.restore_maintenance(VM, None).argv)
 
     backend.writer = HookedWriter(backend.writer, colleague_recovers)
     reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
     assert "somebody else took" in reports[-1].text
-    assert str(commands.reprobe(VM)) not in written(backend)
+    assert str(history_commands.reprobe(VM)) not in written(backend)
     assert place(backend, VM) == home
     assert rebooted(backend, before) == set()
 
@@ -99,7 +101,7 @@ async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     home, before = await sent_away(backend), boots(backend)
-    backend.world.execute(commands.set_meta(VM, "maintenance", "true").argv)
+    backend.world.execute(resource_commands.set_meta(VM, "maintenance", "true").argv)
     await until(lambda: found(backend, VM).maintenance, "maintenance")
     await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
     vm = found(backend, VM)

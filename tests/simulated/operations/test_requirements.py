@@ -13,8 +13,8 @@ from backends.clusters.simulated.commands import prefer
 from backends.clusters.simulated.state import MiB
 from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import ConstraintKind, Fencing
+from backends.model.commands import cib_commands, constraint_commands, guest_commands, node_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
@@ -35,7 +35,7 @@ from support.workflow_helpers import (
 )
 
 VM = "web1"
-NO_PROBES = commands.set_option("enable-startup-probes", "false").argv
+NO_PROBES = cib_commands.set_option("enable-startup-probes", "false").argv
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def elsewhere(backend: SimulatedBackend) -> str:
 async def being_copied(backend: SimulatedBackend) -> str:
     """A colleague moves the VM; where to."""
     target = elsewhere(backend)
-    backend.world.execute(commands.move(VM, target).argv)
+    backend.world.execute(constraint_commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     return target
 
@@ -66,7 +66,7 @@ async def test_a_rescue_without_probes_is_refused_before_anything_is_touched(
     target, before = await being_copied(backend), boots(backend)
     error = await failure_of(carry_out(rescue, backend, VM, mode, journal))
     assert isinstance(error, Refused) and "enable-startup-probes is false" in str(error)
-    assert str(commands.set_option("enable-startup-probes", "true")) in str(error)
+    assert str(cib_commands.set_option("enable-startup-probes", "true")) in str(error)
     assert (written(backend), unfinished(journal)) == ([], [])
     await until(lambda: place(backend, VM) == target and not backend.cluster.migrations, "there")
     assert rebooted(backend, before) == set()
@@ -114,7 +114,7 @@ async def test_vm_that_cannot_be_rescued_is_not_put_into_maintenance(
 
     def remove_constraint(progress: Progress) -> None:
         if progress.migration is not None and progress.migration.percent:
-            backend.world.execute(commands.clear(VM).argv)
+            backend.world.execute(constraint_commands.clear(VM).argv)
 
     with suppress(WorkflowFailed):
         await confirm(plan, remove_constraint)
@@ -130,7 +130,7 @@ async def test_an_abort_ends_the_copy_and_no_backup(
     guest.migration_speed_bytes_per_s = 20 * MiB
     await being_copied(backend)
     guest.job = "Backup"
-    abort = str(commands.abort_job(VM, home or ""))
+    abort = str(guest_commands.abort_job(VM, home or ""))
     seen = []
 
     def end_backup(progress: Progress) -> None:
@@ -160,7 +160,7 @@ async def test_the_constraint_of_a_move_that_has_just_begun_is_no_leftover(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend)
-    backend.world.execute(commands.move(VM, target).argv)
+    backend.world.execute(constraint_commands.move(VM, target).argv)
     backend.world.state.unsettled = False  # Pacemaker has not looked yet
     backend._states.publish(backend.world.cluster())
     error = await failure_of(carry_out(clear, backend, VM, journal))
@@ -266,7 +266,7 @@ async def test_evacuation_is_refused_if_standby_would_have_no_effect(
     await backend.refresh()
     with pytest.raises(Refused, match="off until its next reboot") as refused:
         await plan_evacuation(backend, "bravo")
-    assert str(commands.delete_standby("bravo")) in str(refused.value)
-    backend.world.execute(commands.delete_standby("bravo").argv)
+    assert str(node_commands.delete_standby("bravo")) in str(refused.value)
+    backend.world.execute(node_commands.delete_standby("bravo").argv)
     await backend.refresh()
     assert (await plan_evacuation(backend, "bravo")).vms

@@ -15,7 +15,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import GiB, MiB
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import node_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
@@ -278,8 +278,8 @@ async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async def interfere(command: Command) -> None:
-        if command == commands.standby("charlie", on=True):
-            typed(backend, *commands.standby("bravo", on=True).argv)
+        if command == node_commands.standby("charlie", on=True):
+            typed(backend, *node_commands.standby("bravo", on=True).argv)
 
     plan = await plan_rolling_reboot(backend, ["charlie"])
     backend.writer = HookedWriter(backend.writer, interfere)
@@ -299,11 +299,11 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
 
     def interfere(progress: Progress) -> None:
         if progress.stage is Stage.MOVING and progress.vm:
-            typed(backend, *commands.standby("alpha", on=True).argv)
+            typed(backend, *node_commands.standby("alpha", on=True).argv)
 
     error = await failure_of(rolling_reboot(backend, plan, journal, interfere))
     assert "alpha is in standby, and quorum is at risk" in str(error)
-    assert str(commands.standby("charlie", on=True)) not in written(backend)
+    assert str(node_commands.standby("charlie", on=True)) not in written(backend)
 
 
 async def test_second_operator_sees_the_rolling_reboot_and_is_refused(
@@ -371,7 +371,7 @@ async def test_rolling_reboot_is_recognized_without_marks_or_old_history(
 ) -> None:
     before = await configured(backend)
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
-    writer, last = backend.writer, commands.unmark_for_reboot(plan.reboot.nodes[-1])
+    writer, last = backend.writer, node_commands.unmark_for_reboot(plan.reboot.nodes[-1])
 
     async def die_after_the_last(command: Command) -> None:
         if command == last:

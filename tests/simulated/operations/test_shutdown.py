@@ -17,7 +17,7 @@ from backends.clusters.simulated.resources import resources
 from backends.clusters.simulated.state import MiB
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import node_commands
 from backends.model.errors import BadConfiguration, Refused, WorkflowFailed
 from backends.model.findings import (
     Facts,
@@ -63,7 +63,7 @@ class SmallCluster(SimulatedBackend):
         self.devices.append(vm(name, None, "", parameters, f'class="stonith" type="{agent}"'))
 
     async def stand_by(self, node: str) -> None:
-        self.world.execute(commands.standby(node, on=True).argv)
+        self.world.execute(node_commands.standby(node, on=True).argv)
         await self.advance(60)
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:

@@ -6,7 +6,7 @@ import asyncio
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.operations.planning.proposal import Context
@@ -64,8 +64,8 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
     async with calm() as backend:
         plan = await planned_move(backend, "gitlab", "bravo", journal)
         for command in (
-            commands.set_maintenance("legacy-erp"),
-            commands.restore_maintenance("legacy-erp", None),
+            resource_commands.set_maintenance("legacy-erp"),
+            resource_commands.restore_maintenance("legacy-erp", None),
         ):
             assert backend.world.execute(command.argv).exit_status == 0
         await backend.refresh()
@@ -74,7 +74,12 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
         await backend.refresh()
 
         def somebody_moves() -> None:
-            assert backend.world.execute(commands.moves({"web1": "charlie"}).argv).exit_status == 0
+            assert (
+                backend.world.execute(
+                    constraint_commands.moves({"web1": "charlie"}).argv
+                ).exit_status
+                == 0
+            )
 
         asyncio.get_running_loop().call_later(0.45, somebody_moves)
         first = asyncio.create_task(in_flight_at_the_first_write(backend))

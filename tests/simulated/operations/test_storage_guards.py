@@ -8,7 +8,7 @@ from backends.audit.text import summary
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.doctor.examine import examine
-from backends.model import commands
+from backends.model.commands import node_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import ProbeResult
 from backends.model.reboot import Pause
@@ -146,7 +146,7 @@ async def test_a_pause_after_the_update_is_no_consent_to_an_unchecked_update(bac
 
 
 async def test_a_fence_test_needs_consent_if_nobody_can_tell(backend, journal):
-    backend.world.execute(commands.standby("bravo", on=True).argv)
+    backend.world.execute(node_commands.standby("bravo", on=True).argv)
     await backend.advance(60)
     earlier = await propose_fence_test(Context(backend, journal), "bravo")
     backend.serve(OSD)

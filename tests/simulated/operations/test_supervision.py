@@ -8,9 +8,9 @@ from contextlib import suppress
 
 import pytest
 
-from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
+from backends.model.commands import cib_commands, node_commands, resource_commands
 from backends.model.errors import CommandFailed, NotPermitted, TimedOut, Unreachable, WorkflowFailed
 from backends.model.meaning import Verb
 from backends.model.migration import MigrationPolicy
@@ -193,7 +193,7 @@ async def test_a_small_budget_also_lowers_the_pause(scene, own):
 async def test_recovery_reverts_own_change_that_forces_the_vm_away(scene, cause):
     backend, context = scene.backend, Context(scene.backend, scene.journal)
     for name in running_on(backend, SOURCE) - {VM}:
-        typed(backend, *commands.set_meta(name, "target-role", "Stopped").argv)
+        typed(backend, *resource_commands.set_meta(name, "target-role", "Stopped").argv)
     await backend.advance(60)
     await scene.given()
     if cause == "ban":
@@ -215,7 +215,7 @@ async def test_a_colleagues_standby_that_forces_a_failed_vm_away_stays(scene):
 
     def colleague(progress):
         if is_copying(progress) and not backend.world.state.hosts[SOURCE].standby:
-            typed(backend, *commands.standby(SOURCE, on=True).argv)
+            typed(backend, *node_commands.standby(SOURCE, on=True).argv)
 
     assert "stays blocked" in str(await failure_of(confirm(scene.proposal, colleague)))
     await backend.advance(20)
@@ -243,7 +243,7 @@ async def test_a_move_that_cannot_be_protected_says_so_and_works(scene, obstacle
     if obstacle == "ACLs":
         scene.backend.writer.require_permission = allow_only_constraints
     else:
-        await scene.backend.writer.send(commands.set_option(obstacle, "false"))
+        await scene.backend.writer.send(cib_commands.set_option(obstacle, "false"))
     await scene.given()
     await scene.plan()
     [warning] = scene.proposal.outlook.warnings

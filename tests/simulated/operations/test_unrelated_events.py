@@ -8,8 +8,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
-from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
@@ -58,14 +58,14 @@ def at_first_write(backend, event):
 
 def stop(vm):
     async def event(backend):
-        typed(backend, *commands.set_meta(vm, "target-role", "Stopped").argv)
+        typed(backend, *resource_commands.set_meta(vm, "target-role", "Stopped").argv)
 
     return event
 
 
 def edit(vm):
     async def event(backend):
-        typed(backend, *commands.set_parameter(vm, "migration_transport", "tls").argv)
+        typed(backend, *resource_commands.set_parameter(vm, "migration_transport", "tls").argv)
 
     return event
 
@@ -74,9 +74,9 @@ def restart(vm):
     """Make the writes of `crm_resource --restart`."""
 
     async def event(backend):
-        typed(backend, *commands.set_meta(vm, "target-role", "stopped").argv)
+        typed(backend, *resource_commands.set_meta(vm, "target-role", "stopped").argv)
         await asyncio.sleep(30)
-        typed(backend, *commands.delete_meta(vm, "target-role").argv)
+        typed(backend, *resource_commands.delete_meta(vm, "target-role").argv)
 
     return event
 
@@ -90,7 +90,7 @@ def power_off(vm):
 
 def move(vm, node):
     async def event(backend):
-        typed(backend, *commands.move(vm, node).argv)
+        typed(backend, *constraint_commands.move(vm, node).argv)
         await asyncio.sleep(30)
 
     return event
@@ -192,7 +192,7 @@ async def test_a_colleagues_restart_does_not_excuse_later_harm(context, event):
 
 async def test_an_edit_by_the_operation_itself_is_not_put_down_to_a_colleague(context):
     async def run(_proposal, run):
-        command = commands.set_parameter("web2", "migration_transport", "tls")
+        command = resource_commands.set_parameter("web2", "migration_transport", "tls")
         await run.allowing(["web2"]).change(command, Stage.PREPARING)
 
     error = await failure_of(confirm_and_run(replace(await moves(context), run=run)))
@@ -252,7 +252,7 @@ async def test_a_move_that_a_colleague_has_made_while_the_plan_was_open_counts(c
 
 async def test_a_skipped_vm_that_runs_again_gets_its_move_before_the_standby(context):
     async def start(backend):
-        typed(backend, *commands.delete_meta("build-7", "target-role").argv)
+        typed(backend, *resource_commands.delete_meta("build-7", "target-role").argv)
         await asyncio.sleep(30)
 
     backend = context.backend

@@ -1,6 +1,6 @@
 """The events that a move leaves on the board."""
 
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from support.app_operator import at_the_app
 from widgets.tables.timeline import Timeline
 
@@ -9,12 +9,12 @@ async def test_on_the_board_a_move_is_one_event_and_a_failure_has_its_error(back
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.open("timeline")
         table = operator.main.query_one(Timeline)
-        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
         await operator.until_sees("web1 is on bravo after a migration of")
         assert not any("web1 is migrating" in line for line in operator.lines()[:-4])
         assert "web1 is migrating" in table.whole(table.selected_event).plain
         backend.world.guest("web1").fails_next = "migrate_to"
-        backend.world.execute(commands.move("web1", "alpha").argv)
+        backend.world.execute(constraint_commands.move("web1", "alpha").argv)
         await operator.until_sees("Broken pipe")
 
 

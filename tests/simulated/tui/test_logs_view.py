@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.logs import Level, Source
 from support.app_operator import Operator, at_the_app
 from tui.screens.main import MainScreen
@@ -34,7 +34,7 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
         assert readers(backend) == 0
         await operator.open("logs")
         await operator.until(lambda: readers(backend) == 3, "each node is read")
-        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
         await operator.until_sees("Requesting local execution of migrate_to operation for web1")
         await operator.press("1")
         await operator.until(lambda: readers(backend) == 0, "none is read")

@@ -10,8 +10,8 @@ from backends.analysis.health.incidents import IncidentWatch
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Migration, Phase
+from backends.model.commands import constraint_commands
 from backends.model.plan import VerdictKind
 from backends.model.timeline import Severity
 from support.app_operator import Operator, at_the_app
@@ -55,7 +55,7 @@ async def test_the_tab_shows_how_far_the_moves_are(
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:
         sent = written(operator, monkeypatch)
-        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
         await operator.until(lambda: len(sent) > 2, "progress")
         await operator.until(lambda: sent[-1] == NO_PROGRESS, "its end")
         percents = [int(each.split(";")[3][:-1]) for each in sent[:-1]]

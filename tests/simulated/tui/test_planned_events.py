@@ -11,7 +11,7 @@ import pytest
 from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.operations.workflows.fence_test import plan_fence_test
 from support.operations.acts import move, prove_fencing
 from support.operations.scene import calm, running_on
@@ -44,7 +44,7 @@ async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
 
 
 async def empty(backend: Backend, node: str) -> None:
-    backend.world.execute(commands.standby(node, on=True).argv)
+    backend.world.execute(node_commands.standby(node, on=True).argv)
     await until(
         lambda: not running_on(backend, node) and not backend.world.state.busy,
         "it is empty",
@@ -59,7 +59,7 @@ async def test_the_reboot_of_a_guest(journal: Journal, planned: bool) -> None:
         if planned:
             await carry_out(move, backend, "legacy-erp", "alpha", journal)
         else:
-            backend.world.execute(commands.move("legacy-erp", "alpha").argv)
+            backend.world.execute(constraint_commands.move("legacy-erp", "alpha").argv)
     assert len(told) == (not planned)
 
 
@@ -68,9 +68,9 @@ async def test_the_reboot_of_a_node(journal: Journal, planned: bool) -> None:
     async with calm() as backend:
         await empty(backend, "charlie")
         if planned:
-            await backend.writer.send(commands.mark_for_reboot("charlie", "somebody"))
+            await backend.writer.send(node_commands.mark_for_reboot("charlie", "somebody"))
         async with notified(backend, journal) as told:
-            await backend.writer.send(commands.reboot("charlie", ["reboot"]))
+            await backend.writer.send(power_commands.reboot("charlie", ["reboot"]))
     assert len(told) == (not planned)
 
 

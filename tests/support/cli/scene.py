@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import constraint_commands
 
 
 def calm(speed: float = 100.0, *, read_only: bool = False) -> SimulatedBackend:
@@ -17,7 +17,7 @@ def copying(speed: float = 5.0) -> SimulatedBackend:
     backend = calm(speed)
     guest = backend.world.guest("web1")
     guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 64e9, 3600.0
-    backend.world.execute(commands.move("web1", "bravo").argv)
+    backend.world.execute(constraint_commands.move("web1", "bravo").argv)
     backend.world.advance(5)
     return backend
 

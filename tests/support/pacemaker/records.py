@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import constraint_commands, edit_marks, op_commands, resource_commands
 from backends.model.plan import Command
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.sending.marks import new_owner
@@ -28,14 +28,14 @@ def begin_move(text: bytes, run: str = "3fa9c2d1") -> Command:
     own = next(each.settings for each in parse_cib(text).vms if each.id == "moving")
     tuning = {"migrate_options": "--auto-converge"}
     edits = (
-        commands.moves({"moving": "bravo"}),
-        commands.override_migration(
+        constraint_commands.moves({"moving": "bravo"}),
+        op_commands.override_migration(
             "moving", own.migrate_to, own.migrate_from, block=True, timeout_s=600, parameters=tuning
         ),
-        commands.for_now(commands.set_meta("moving", "failure-timeout", "0")),
-        commands.take_turns({"moving": "held"}),
-        commands.hold("held", "moving"),
-        commands.hold("bare", "moving"),
+        edit_marks.for_now(resource_commands.set_meta("moving", "failure-timeout", "0")),
+        constraint_commands.take_turns({"moving": "held"}),
+        resource_commands.hold("held", "moving"),
+        resource_commands.hold("bare", "moving"),
     )
     return Editor(text, new_owner(run)).write(edits)
 
@@ -44,8 +44,8 @@ def end_move(text: bytes) -> Command | None:
     """Return the write that reverts all records, by somebody who has only the CIB."""
     editor = Editor(text, new_owner("colleague"))
     records = editor.list_records()
-    clears = (commands.clear_move(r.resource, r.prefers) for r in records if r.prefers)
-    return editor.write((*list_releases(records), *map(commands.permanent, clears)), records)
+    clears = (constraint_commands.clear_move(r.resource, r.prefers) for r in records if r.prefers)
+    return editor.write((*list_releases(records), *map(edit_marks.permanent, clears)), records)
 
 
 def after(text: bytes, *written: Command | None) -> bytes:

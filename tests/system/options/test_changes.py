@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from backends.analysis.stops import stopped_guests
-from backends.model import commands as build_commands
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.operations.checks.side_effects import predict_side_effects
@@ -30,7 +30,7 @@ def sent(cib: bytes, commands: Sequence[Command]) -> bytes:
 async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
     """What differs between what is said of a change and what happens then. Raises `Restless`."""
     (home,) = active(cib, vm)
-    away, back = (build_commands.standby(home, on=on) for on in (True, False))
+    away, back = (node_commands.standby(home, on=on) for on in (True, False))
     async with RecordedCluster(tools, cib) as backend:
         try:
             plan = await plan_evacuation(backend, home, way=EvacuationWay.STANDBY)
@@ -42,7 +42,7 @@ async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
         return f"{away}: {said}, not {happened}"
     for before, after in (
         (away, back),
-        (build_commands.move(vm, target), build_commands.clear(vm)),
+        (constraint_commands.move(vm, target), constraint_commands.clear(vm)),
     ):
         there = settled(tools, sent(cib, [before]))
         async with RecordedCluster(tools, there) as backend:

@@ -10,9 +10,9 @@ from lxml import etree
 
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import EvacuationIntent
-from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import UnmanagedDomain
+from backends.model.commands import cib_commands, history_commands, node_commands, resource_commands
 from backends.model.effects import probed_by
 from backends.model.errors import Refused
 from backends.model.findings import Facts, Probe, ProbeResult
@@ -112,7 +112,7 @@ async def stopped_by(tools: Tools, data: bytes, *sent: Command) -> set[str]:
 async def test_what_runs_with_a_probed_vm_is_held_meanwhile(tools: Tools) -> None:
     vms = "".join(map(vm, ("db", "web", "cache", "other")))
     data = at_rest(tools, vms, together("web", "db") + together("cache", "web"))
-    alone = commands.set_maintenance("db"), commands.reprobe("db")
+    alone = resource_commands.set_maintenance("db"), history_commands.reprobe("db")
     assert await stopped_by(tools, data, *alone) == {"web", "cache"}
     predicted = await predict(tools, data, ChangeKind.REFRESH, "db")
     assert predicted.actions == ()
@@ -125,8 +125,8 @@ async def test_many_bystanders_are_held_by_one_command(tools: Tools) -> None:
     data = at_rest(tools, clone("Dummy") + "".join(map(vm, names)), orders)
     predicted = await predict(tools, data, ChangeKind.REFRESH, "one")
     first, *probes, last = predicted.change.commands
-    assert first == commands.set_option("maintenance-mode", "true")
-    assert last == commands.delete_option("maintenance-mode")
+    assert first == cib_commands.set_option("maintenance-mode", "true")
+    assert last == cib_commands.delete_option("maintenance-mode")
     assert (len(probes), predicted.actions) == (len(NODES), ())
 
 
@@ -145,7 +145,7 @@ async def test_a_rescue_holds_the_vm_that_migrates_along(tools: Tools, mode: Res
         plan = await plan_rescue(backend, backend.cluster.vm("db"), mode)
     assert ([hold.resource for hold in plan.held], plan.stopped) == (["web"], ())
     assert plan.objection is None
-    assert commands.reprobe("web") in plan.commands
+    assert history_commands.reprobe("web") in plan.commands
 
 
 async def test_a_probe_finds_a_vm_of_which_a_new_dc_knows_only_the_failed_copy(
@@ -155,7 +155,7 @@ async def test_a_probe_finds_a_vm_of_which_a_new_dc_knows_only_the_failed_copy(
     [known] = root.iterfind("status/node_state[@uname='alpha']//lrm_resource")
     known[:] = [etree.fromstring(op("db", "migrate_to", 9, rc=1, source="alpha", target="bravo"))]
     async with RecordedCluster(tools, etree.tostring(root)) as backend:
-        assert await backend.simulate([commands.reprobe("db")]) == ()
+        assert await backend.simulate([history_commands.reprobe("db")]) == ()
 
 
 @pytest.mark.parametrize(
@@ -174,14 +174,14 @@ async def test_an_attribute_comes_and_goes_with_its_agent(
     rules = needs(attribute) + prefers("db", "bravo")
     data = at_rest(tools, resources, rules, {attribute: "1"}, standby=["bravo"])
     assert (await predict(tools, data, ChangeKind.STOP, "one")).stopped == ("db",)
-    assert await stopped_by(tools, data, commands.delete_standby("bravo")) == {"db"}
+    assert await stopped_by(tools, data, node_commands.delete_standby("bravo")) == {"db"}
 
 
 async def test_a_vm_follows_the_promotion_that_a_start_leads_to(tools: Tools) -> None:
     resources = clone("Stateful", promotable="true", **{"promoted-max": "2"}) + vm("db")
     rules = together("db", "all", 'with-rsc-role="Promoted"') + prefers("db", "bravo")
     data = at_rest(tools, resources, rules, {"master-one": "10"}, standby=["bravo"])
-    assert await stopped_by(tools, data, commands.delete_standby("bravo")) == {"db"}
+    assert await stopped_by(tools, data, node_commands.delete_standby("bravo")) == {"db"}
     predicted = await predict(tools, data, ChangeKind.RESTART, "one")
     assert (predicted.objection, str(predicted.actions[-1])) == (None, "start db on alpha")
 
@@ -200,7 +200,7 @@ async def test_an_unmount_kills_the_guests_that_no_order_protects(
     resources = clone("Filesystem", {"directory": "/srv/db"}) + "".join(vm(n, LIVE) for n in names)
     rules = "".join(prefers(name, "alpha") + after(name, "all") * ordered for name in names)
     stopped = await stopped_by(
-        tools, at_rest(tools, resources, rules), commands.standby("alpha", on=True)
+        tools, at_rest(tools, resources, rules), node_commands.standby("alpha", on=True)
     )
     assert stopped == (set() if ordered else {"db", "silent"})
 
@@ -274,7 +274,7 @@ async def test_a_standby_warns_that_it_stops_the_storage_under_a_failed_copy(too
     places = prefers("db", "alpha") + prefers("web", "alpha")
     data = at_rest(tools, resources, after("db", "all") + together("db", "all") + places)
     async with WithDisks(tools, data) as backend:
-        actions = await predict_side_effects(backend, [commands.standby("alpha", on=True)])
+        actions = await predict_side_effects(backend, [node_commands.standby("alpha", on=True)])
         [warning] = await warn_of_stopped_storage(backend, actions, moved=())
         assert "of db fails, Pacemaker still stops one" in warning
         assert not await warn_of_stopped_storage(backend, actions, moved=["db"])

@@ -7,7 +7,7 @@ import pytest
 
 from backends.backend import CommandResult
 from backends.clusters.live import transitions
-from backends.model import commands
+from backends.model.commands import node_commands
 from support.pacemaker import large_clusters
 from support.pacemaker.generated_clusters import cluster
 
@@ -29,7 +29,7 @@ async def simulate(cib, *steps):
 
 
 async def test_an_evacuation_needs_no_simulated_actions():
-    standby = commands.standby("node1", on=True)
+    standby = node_commands.standby("node1", on=True)
     [actions], carried_out = await simulate(large_clusters.at_rest(4, 40), standby)
     assert (len(actions), carried_out) == (10, 0)
 
@@ -38,7 +38,9 @@ async def test_all_later_transitions_are_the_same(monkeypatch):
     spared = 0
     for seed in range(12):
         asked = cluster(seed)
-        steps = [commands.standby(node, on=on) for node in asked.nodes[:2] for on in (True, False)]
+        steps = [
+            node_commands.standby(node, on=on) for node in asked.nodes[:2] for on in (True, False)
+        ]
         monkeypatch.setattr(transitions, "MANY_MIGRATIONS", 1000)
         simulated, more = await simulate(asked.cib, *steps)
         monkeypatch.setattr(transitions, "MANY_MIGRATIONS", 1)
@@ -51,7 +53,7 @@ async def test_all_later_transitions_are_the_same(monkeypatch):
 async def test_looking_ahead_changes_no_transition(monkeypatch):
     for seed in range(12):
         asked = cluster(seed)
-        steps = [commands.standby(asked.nodes[0], on=on) for on in (True, False)]
+        steps = [node_commands.standby(asked.nodes[0], on=on) for on in (True, False)]
         ahead, _ = await simulate(asked.cib, *steps)
         with monkeypatch.context() as patch:
             patch.setattr(transitions, "is_little_work", lambda *_, **__: False)

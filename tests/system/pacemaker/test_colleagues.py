@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.plan import Command
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.sending.marks import new_owner
@@ -106,7 +106,7 @@ def test_record_that_is_pushed_back_after_the_move_is_reverted_again(file):
 def test_vm_that_crmsh_stopped_can_be_started_while_its_record_remains(file):
     file.run(begin_move(file.text))
     file.run("crm resource stop moving")
-    start = commands.delete_meta("moving", "target-role")
+    start = resource_commands.delete_meta("moving", "target-role")
     file.run(Editor(file.text, new_owner("next")).write((), followed_by=[start]))
     file.run(start)
     file.run(end_move(file.text))

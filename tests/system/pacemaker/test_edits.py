@@ -10,7 +10,14 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import (
+    constraint_commands,
+    guest_commands,
+    history_commands,
+    node_commands,
+    op_commands,
+    resource_commands,
+)
 from backends.model.plan import Command
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.parser import parse_cib
@@ -47,28 +54,40 @@ def meaning(text: bytes) -> tuple[object, ...]:
 @pytest.mark.parametrize(
     "sequence",
     [
-        [commands.move("vm1", "bravo")],
-        [commands.move("vm1", "bravo"), commands.move("vm1", "charlie")],
-        [commands.move("vm1", "bravo"), commands.clear("vm1")],
-        [commands.move("vm1", "bravo"), commands.clear_move("vm1", "bravo")],
-        [commands.move("vm1", "bravo"), commands.clear_move("vm1", "charlie")],
+        [constraint_commands.move("vm1", "bravo")],
+        [constraint_commands.move("vm1", "bravo"), constraint_commands.move("vm1", "charlie")],
+        [constraint_commands.move("vm1", "bravo"), constraint_commands.clear("vm1")],
+        [constraint_commands.move("vm1", "bravo"), constraint_commands.clear_move("vm1", "bravo")],
         [
-            commands.move("vm1", "bravo"),
-            commands.move("vm2", "bravo"),
-            commands.clear("vm1"),
+            constraint_commands.move("vm1", "bravo"),
+            constraint_commands.clear_move("vm1", "charlie"),
         ],
-        [commands.move_together({"vm1": "bravo", "vm2": "charlie"})],
-        [commands.move("vm1", "charlie"), commands.move_together({"vm1": "bravo"})],
         [
-            commands.move_together({"vm1": "bravo", "vm2": "bravo"}),
-            commands.clear("vm2"),
+            constraint_commands.move("vm1", "bravo"),
+            constraint_commands.move("vm2", "bravo"),
+            constraint_commands.clear("vm1"),
         ],
-        [commands.set_maintenance("vm1")],
-        [commands.set_maintenance("vm2")],
-        [commands.set_maintenance("vm1"), commands.restore_maintenance("vm1", None)],
-        [commands.set_maintenance("vm1"), commands.restore_maintenance("vm1", "false")],
+        [constraint_commands.move_together({"vm1": "bravo", "vm2": "charlie"})],
         [
-            commands.override_migration(
+            constraint_commands.move("vm1", "charlie"),
+            constraint_commands.move_together({"vm1": "bravo"}),
+        ],
+        [
+            constraint_commands.move_together({"vm1": "bravo", "vm2": "bravo"}),
+            constraint_commands.clear("vm2"),
+        ],
+        [resource_commands.set_maintenance("vm1")],
+        [resource_commands.set_maintenance("vm2")],
+        [
+            resource_commands.set_maintenance("vm1"),
+            resource_commands.restore_maintenance("vm1", None),
+        ],
+        [
+            resource_commands.set_maintenance("vm1"),
+            resource_commands.restore_maintenance("vm1", "false"),
+        ],
+        [
+            op_commands.override_migration(
                 "vm1",
                 (("id", "vm1-migrate_to"),),
                 NEW,
@@ -77,20 +96,23 @@ def meaning(text: bytes) -> tuple[object, ...]:
                 parameters={"migrate_options": "--auto-converge"},
             )
         ],
-        [commands.block_failed_migrations("vm1", [(("id", "vm1-migrate_to"),), NEW])],
-        [commands.move("vm1", "bravo"), commands.delete_constraint("cli-prefer-vm1")],
-        [commands.delete_constraint("cli-prefer-vm1")],
-        [commands.set_parameter("vm1", "migration_transport", "ssh")],
-        [commands.set_parameter("vm2", "config", "/vm/other.xml")],
-        [commands.set_operation("vm1", {**NAMED, "timeout": "300s", "on-fail": "block"})],
-        [commands.set_operation("vm2", {**NAMED, "id": "vm2-to", "timeout": "300s"})],
-        [commands.standby("bravo", on=True)],
-        [commands.standby("bravo", on=True), commands.standby("bravo", on=False)],
-        [commands.standby("bravo", on=True), commands.delete_standby("bravo")],
-        [commands.set_node_maintenance("bravo")],
+        [op_commands.block_failed_migrations("vm1", [(("id", "vm1-migrate_to"),), NEW])],
         [
-            commands.set_node_maintenance("bravo"),
-            commands.end_node_maintenance("bravo"),
+            constraint_commands.move("vm1", "bravo"),
+            constraint_commands.delete_constraint("cli-prefer-vm1"),
+        ],
+        [constraint_commands.delete_constraint("cli-prefer-vm1")],
+        [resource_commands.set_parameter("vm1", "migration_transport", "ssh")],
+        [resource_commands.set_parameter("vm2", "config", "/vm/other.xml")],
+        [op_commands.set_operation("vm1", {**NAMED, "timeout": "300s", "on-fail": "block"})],
+        [op_commands.set_operation("vm2", {**NAMED, "id": "vm2-to", "timeout": "300s"})],
+        [node_commands.standby("bravo", on=True)],
+        [node_commands.standby("bravo", on=True), node_commands.standby("bravo", on=False)],
+        [node_commands.standby("bravo", on=True), node_commands.delete_standby("bravo")],
+        [node_commands.set_node_maintenance("bravo")],
+        [
+            node_commands.set_node_maintenance("bravo"),
+            node_commands.end_node_maintenance("bravo"),
         ],
     ],
     ids=lambda sequence: " ; ".join(map(str, sequence)),
@@ -124,7 +146,7 @@ def test_a_ban_on_the_target_is_lifted_and_one_elsewhere_stays(tmp_path: Path) -
     )
     file = tmp_path / "cib.xml"
     file.write_bytes(banned)
-    move = commands.move("vm1", "bravo")
+    move = constraint_commands.move("vm1", "bravo")
     environment = {**os.environ, "CIB_file": str(file)}
     subprocess.run(move.argv, env=environment, check=True, capture_output=True)
     root = etree.fromstring(banned)
@@ -143,8 +165,8 @@ def test_constraint_on_a_removed_node_survives_clear_but_can_be_deleted(tmp_path
     both = f"{ban.format('bravo')}{ban.format('delta')}<rsc_location "
     banned = START.replace(b"<rsc_location ", both.encode(), 1)
     left: tuple[tuple[Command, list[str]], ...] = (
-        (commands.clear("vm1"), ["cli-ban-vm1-on-delta"]),
-        (commands.delete_constraint("cli-ban-vm1-on-delta"), []),
+        (constraint_commands.clear("vm1"), ["cli-ban-vm1-on-delta"]),
+        (constraint_commands.delete_constraint("cli-ban-vm1-on-delta"), []),
     )
     file = tmp_path / "cib.xml"
     file.write_bytes(banned)
@@ -164,15 +186,15 @@ def test_the_end_of_a_standby_ends_one_that_lasts_until_a_reboot() -> None:
         'name="standby" value="on"/></instance_attributes></transient_attributes></node_state>'
     )
     root = etree.fromstring(START.replace(b"</node_state>", transient.encode(), 1))
-    apply_commands(root, [commands.standby("alpha", on=False)])
+    apply_commands(root, [node_commands.standby("alpha", on=False)])
     assert parse_cib(etree.tostring(root)).standby_until_reboot == {"alpha": True}
-    apply_commands(root, [commands.delete_standby("alpha")])
+    apply_commands(root, [node_commands.delete_standby("alpha")])
     assert not parse_cib(etree.tostring(root)).standby_until_reboot
 
 
 def test_a_command_that_is_not_known_is_not_guessed_at() -> None:
     with pytest.raises(ValueError, match="virsh"):
-        apply_commands(etree.fromstring(START), [commands.set_speed("vm1", "alpha", 5)])
+        apply_commands(etree.fromstring(START), [guest_commands.set_speed("vm1", "alpha", 5)])
 
 
 def test_an_earlier_stay_is_forgotten_on_that_node_alone() -> None:
@@ -180,16 +202,16 @@ def test_an_earlier_stay_is_forgotten_on_that_node_alone() -> None:
     stay = [op("vm1", "start", 5), op("vm1", "stop", 7)]
     status = history(1, "alpha", vm1=stay, vm2=[op("vm2", "start", 6)])
     root = etree.fromstring(cib(vm("vm1") + vm("vm2"), status=status))
-    apply_commands(root, [commands.clear_node_history("vm1", "alpha")])
+    apply_commands(root, [history_commands.clear_node_history("vm1", "alpha")])
     assert list(parse_cib(etree.tostring(root)).history) == ["vm2"]
 
 
 def test_a_cleanup_forgets_failures_but_not_where_the_resource_runs() -> None:
     """The probe that follows finds it there."""
     root = etree.fromstring(START)
-    apply_commands(root, [commands.cleanup("vm1", "alpha")])
+    apply_commands(root, [history_commands.cleanup("vm1", "alpha")])
     assert [each.task for each in parse_cib(etree.tostring(root)).history["vm1"]] == ["start"]
-    apply_commands(root, [commands.clear_node_history("vm2", "bravo")])
+    apply_commands(root, [history_commands.clear_node_history("vm2", "bravo")])
     assert list(parse_cib(etree.tostring(root)).history) == ["vm1", "vm2"], "it never ran there"
 
 
@@ -200,7 +222,7 @@ def test_a_move_that_was_to_last_for_a_while_is_cleared_by_its_node() -> None:
         '<date_expression id="d" operation="lt" end="2099-01-01"/></rule></rsc_location>'
     )
     root = etree.fromstring(cib(vm("vm1"), constraints=rule))
-    apply_commands(root, [commands.clear_move("vm1", "alpha")])
+    apply_commands(root, [constraint_commands.clear_move("vm1", "alpha")])
     assert root.find("configuration/constraints/rsc_location") is not None
-    apply_commands(root, [commands.clear_move("vm1", "bravo")])
+    apply_commands(root, [constraint_commands.clear_move("vm1", "bravo")])
     assert root.find("configuration/constraints/rsc_location") is None

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 from lxml import etree
 
-from backends.model import commands as build_commands
 from backends.model.audit import NO_LOSS, FenceDevice, Loss, PlannedMoves
+from backends.model.commands import constraint_commands
 from backends.model.errors import CommandFailed
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker.cib.fencing import fence_devices, fence_levels
@@ -128,7 +128,7 @@ def test_nodes_fail_after_planned_moves(score: int, keep: int, ends_on: int) -> 
     """A VM that prefers its node returns there, unless the constraint of the move is kept."""
     home = f'<rsc_location id="home" rsc="vm0000" node="node1" score="{score}"/>'
     cib = at_rest(3, 1).replace(b"<constraints/>", f"<constraints>{home}</constraints>".encode())
-    commands = (build_commands.move("vm0000", "node2"), build_commands.clear("vm0000"))
+    commands = (constraint_commands.move("vm0000", "node2"), constraint_commands.clear("vm0000"))
     stdin = simulate_losses.prepare(cib, PlannedMoves({"vm0000": "node2"}, commands[: 2 - keep]))
     losses = [Loss(("node1",)), Loss(("node2",))]
     argv = simulate_losses.argv(losses, planned=True)

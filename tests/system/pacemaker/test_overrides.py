@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import commands as build_commands
+from backends.model.commands import op_commands
 from backends.model.plan import Command
 from backends.operations.sending.marks import new_owner
 from backends.pacemaker.cib.editor import Editor
@@ -42,7 +42,7 @@ CASES = {
 def protection(text: bytes) -> Command:
     own = parse_cib(text).vms[0].settings
     assert own.migrate_to is not None and own.migrate_from is not None
-    edit = build_commands.override_migration(
+    edit = op_commands.override_migration(
         "vm1", own.migrate_to, own.migrate_from, block=True, timeout_s=600, parameters={"a": "b"}
     )
     return Editor(text, new_owner("run")).write([edit])
@@ -86,13 +86,13 @@ def test_revert_keeps_a_colleagues_change(before: str) -> None:
     text = cib(before)
     protected = after(text, [protection(text)])
     ours = etree.fromstring(protected).find(".//primitive//op[@name='migrate_to']").get("id")
-    longer = build_commands.set_operation(
+    longer = op_commands.set_operation(
         "vm1", {"id": ours, "name": "migrate_to", "interval": "0s", "timeout": "900s"}
     )
     changed = after(protected, [longer])
     known = parse_cib(after(changed, [restoration(changed)])).vms[0]
     assert (known.migrate_to_timeout_s, known.migrate_to_on_fail) == (900, "restart")
-    other = build_commands.set_operation(
+    other = op_commands.set_operation(
         "vm1", {"id": ours, "name": "migrate_to", "interval": "0s", "on-fail": "standby"}
     )
     changed = after(protected, [other])

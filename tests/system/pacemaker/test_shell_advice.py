@@ -12,8 +12,13 @@ from lxml import etree
 from backends.backend import CommandResult
 from backends.clusters.live.fetch import COMMAND, split_answers
 from backends.clusters.live.state import parse_state
-from backends.model import commands
 from backends.model.cluster_shell import ClusterShell, in_shell
+from backends.model.commands import (
+    cib_commands,
+    constraint_commands,
+    node_commands,
+    resource_commands,
+)
 from backends.pacemaker.agents import KNOWN
 
 pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
@@ -56,23 +61,23 @@ CONSTRAINTS = (
     '<rsc_colocation id="new" rsc="web" with-rsc="disks" score="INFINITY"/>',
 )
 FOR_BOTH = (
-    commands.set_meta("web", "allow-migrate", "true"),
-    commands.set_meta("disks", "promoted-max", "2"),
-    commands.delete_meta("web", "target-role"),
-    commands.delete_meta("ipmi", "target-role"),
-    commands.set_parameter("web", "migrate_options", "--p2p --unsafe"),
-    commands.set_parameter("web", "migrate_options", "--unsafe"),
+    resource_commands.set_meta("web", "allow-migrate", "true"),
+    resource_commands.set_meta("disks", "promoted-max", "2"),
+    resource_commands.delete_meta("web", "target-role"),
+    resource_commands.delete_meta("ipmi", "target-role"),
+    resource_commands.set_parameter("web", "migrate_options", "--p2p --unsafe"),
+    resource_commands.set_parameter("web", "migrate_options", "--unsafe"),
     "crm_resource --resource web --delete-parameter force_stop",
-    commands.clear("web"),
-    commands.set_option("migration-limit", "2"),
-    commands.unmark_for_reboot("alpha"),
-    commands.standby("alpha", on=False),
-    commands.delete_constraint("cli-ban-web-on-alpha"),
-    *(commands.create_element("constraints", each, "") for each in CONSTRAINTS),
+    constraint_commands.clear("web"),
+    cib_commands.set_option("migration-limit", "2"),
+    node_commands.unmark_for_reboot("alpha"),
+    node_commands.standby("alpha", on=False),
+    constraint_commands.delete_constraint("cli-ban-web-on-alpha"),
+    *(cib_commands.create_element("constraints", each, "") for each in CONSTRAINTS),
 )
 FOR_PCS = (
-    commands.clear_move("web", "alpha"),
-    commands.delete_option("stop-all-resources"),
+    constraint_commands.clear_move("web", "alpha"),
+    cib_commands.delete_option("stop-all-resources"),
     "crm_attribute --name stop-all-resources --delete",
 )
 CASES = [(ClusterShell.PCS, str(each)) for each in FOR_BOTH + FOR_PCS]

@@ -12,8 +12,8 @@ from xml.sax.saxutils import quoteattr
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import CibVersion
+from backends.model.commands import constraint_commands
 from backends.model.errors import BadAnswer, CommandFailed
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.pacemaker.scheduler import moves
@@ -157,7 +157,7 @@ class TestTheScheduler:
         text = at_home(*(f"vm{number}" for number in range(200)))
         for argv, stdin in (
             moves.moves_question(text, ["vm1"]).about(["bravo", "charlie"]),
-            moves.commands_request(text, [commands.move("vm1", "bravo")]),
+            moves.commands_request(text, [constraint_commands.move("vm1", "bravo")]),
         ):
             done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
             assert b"vm1" in done.stdout

@@ -17,8 +17,8 @@ from backends.backend import CommandResult
 from backends.clusters.live.queries import Queries
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
-from backends.model import commands
 from backends.model.audit import NO_LOSS, Loss, PlannedMoves
+from backends.model.commands import constraint_commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Prediction
 from backends.pacemaker.scheduler import moves
@@ -187,14 +187,18 @@ class TestOneCommandAnswersAsSeveralDo:
 
     async def test_about_several_changes(self, monkeypatch):
         async def ask(scheduler):
-            changes = [[commands.move("vm1", "bravo")], (), [commands.move("vm2", "charlie")]]
+            changes = [
+                [constraint_commands.move("vm1", "bravo")],
+                (),
+                [constraint_commands.move("vm2", "charlie")],
+            ]
             return *await scheduler.simulate_each(changes), await scheduler.simulate(())
 
         answers, asked = await self.compare(monkeypatch, ask)
         assert ([len(each) for each in answers], asked) == ([1, 0, 1, 0], 3)
 
     async def test_about_the_states_of_a_move(self, monkeypatch):
-        steps = [[commands.move("vm1", "bravo")]]
+        steps = [[constraint_commands.move("vm1", "bravo")]]
         [[action]], asked = await self.compare(monkeypatch, lambda s: s.simulate_states(steps))
         assert (str(action), asked) == ("migrate vm1 from alpha to bravo", 4)
 

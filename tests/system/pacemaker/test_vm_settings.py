@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import op_commands
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.config.resolver import ResolvedConfig
@@ -49,7 +49,7 @@ def test_protection_keeps_the_other_operation_options(
     text, file = cib(resources), tmp_path / "cib.xml"
     own = parse_cib(text).vms[0].settings
     assert own.migrate_to is not None and own.migrate_from is not None
-    command = commands.block_failed_migrations("vm1", [own.migrate_to, own.migrate_from])
+    command = op_commands.block_failed_migrations("vm1", [own.migrate_to, own.migrate_from])
     file.write_bytes(text)
     environment = {**os.environ, "CIB_file": str(file)}
     subprocess.run(command.argv, env=environment, check=True, capture_output=True)

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
+from backends.model.commands import (
+    constraint_commands,
+    edit_marks,
+    history_commands,
+    resource_commands,
+)
 from backends.model.plan import ActionKind
 from backends.model.replace import replace
 from support.core.clusters import GiB, make_cluster, vm
@@ -82,7 +87,7 @@ def test_a_vm_that_migrates_beside_runs_the_same_risk() -> None:
 
 def test_what_vmferry_would_do_by_itself_stands_in_the_plan_word_by_word() -> None:
     [warning] = [w for w in plan(MIGRATES).warnings if "into maintenance mode" in w]
-    assert warning.endswith(str(commands.set_maintenance("web1")))
+    assert warning.endswith(str(resource_commands.set_maintenance("web1")))
 
 
 def test_a_copy_that_cannot_make_its_deadline_is_said_before() -> None:
@@ -113,7 +118,7 @@ def test_an_earlier_stay_on_the_target_is_forgotten_before_the_move() -> None:
     """What it left there could have the guest restarted when anything changes during the copy."""
     stay = (Operation("bravo", "migrate_from", 3, 0, 0, 100.0),)
     found = plan(MIGRATES, cluster=make_cluster(replace(vm("web1"), history=stay)))
-    forget = commands.clear_node_history("web1", "bravo")
+    forget = history_commands.clear_node_history("web1", "bravo")
     assert found.commands[0] == forget and found.steps[0] == forget.purpose
 
 
@@ -121,9 +126,9 @@ def test_those_that_no_failure_restarts_are_told_in_one_write() -> None:
     both = (MIGRATES, action(ActionKind.MIGRATE, "web2"))
     blocking = make_cluster(block("web1"), block("web2"))
     found = plan(*both, vms=("web1", "web2"), cluster=blocking)
-    together = commands.moves({"web1": "bravo", "web2": "bravo"})
-    rest = (commands.clear("web1"), commands.clear("web2"))
-    assert found.commands == (together, *map(commands.permanent, rest))
+    together = constraint_commands.moves({"web1": "bravo", "web2": "bravo"})
+    rest = (constraint_commands.clear("web1"), constraint_commands.clear("web2"))
+    assert found.commands == (together, *map(edit_marks.permanent, rest))
     half = replace(vm("web2"), migrate_to_on_fail="block")
     for other in (vm("web2"), half):
         one = make_cluster(block("web1"), other)

@@ -8,15 +8,20 @@ from backends.doctor.check import Check
 from backends.doctor.examine import judge
 from backends.doctor.probes import SHELLS
 from backends.doctor.text import fix_lines
-from backends.model import commands
 from backends.model.cluster_shell import ClusterShell, in_shell
+from backends.model.commands import (
+    constraint_commands,
+    history_commands,
+    op_commands,
+    resource_commands,
+)
 from backends.model.distribution import Package, advise_install, install_fixes
 from backends.model.findings import NO_ANSWER, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS
 from backends.model.replace import replace
 from support.doctor.cases import make, resource
 
-ALLOW = commands.set_meta("web1", "allow-migrate", "true")
+ALLOW = resource_commands.set_meta("web1", "allow-migrate", "true")
 
 
 def report_of(context, fixes, nodes=("alpha",)):
@@ -85,21 +90,21 @@ def test_unknown_shell_gives_pacemakers_tools_and_no_finding(answer):
 def test_fence_device_is_enabled_with_pcs_stonith():
     device = resource("ipmi", agent="stonith:fence_ipmilan")
     context = make({"*": {SHELLS.name: "/sbin/pcs\n"}}, others=[device])
-    report = report_of(context, Fix.of(commands.delete_meta("ipmi", "target-role")))
+    report = report_of(context, Fix.of(resource_commands.delete_meta("ipmi", "target-role")))
     assert printed(report) == ["on alpha: pcs stonith enable ipmi"]
 
 
 @pytest.mark.parametrize(
     ("shell", "command"),
     [
-        (ClusterShell.PCS, commands.set_operation("web1", {"name": "stop", "timeout": "90s"})),
-        (ClusterShell.PCS, commands.set_maintenance("libvirtd")),
-        (ClusterShell.PCS, commands.set_parameter("web1", "CRM_shutdown_mode", "acpi")),
-        (ClusterShell.PCS, commands.set_parameter("web1", "migrate_options", "")),
+        (ClusterShell.PCS, op_commands.set_operation("web1", {"name": "stop", "timeout": "90s"})),
+        (ClusterShell.PCS, resource_commands.set_maintenance("libvirtd")),
+        (ClusterShell.PCS, resource_commands.set_parameter("web1", "CRM_shutdown_mode", "acpi")),
+        (ClusterShell.PCS, resource_commands.set_parameter("web1", "migrate_options", "")),
         (ClusterShell.PCS, "crm_resource --clear --resource $VM"),
-        (ClusterShell.CRM, commands.clear_move("web1", "alpha")),
-        (ClusterShell.CRM, commands.set_parameter("web1", "config", "/it's.xml")),
-        (ClusterShell.CRM, commands.reprobe("web1", "alpha")),
+        (ClusterShell.CRM, constraint_commands.clear_move("web1", "alpha")),
+        (ClusterShell.CRM, resource_commands.set_parameter("web1", "config", "/it's.xml")),
+        (ClusterShell.CRM, history_commands.reprobe("web1", "alpha")),
     ],
 )
 def test_command_stays_if_the_shell_would_do_something_else(shell, command):

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from backends.model.commands import replace_definition
+from backends.model.commands.definition_commands import replace_definition
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from backends.history.timeline.moves import fold_moves
 from backends.history.why.chain import chain_of
 from backends.journal.authorship import credit
 from backends.journal.format import Note
-from backends.model import commands
+from backends.model.commands import constraint_commands
 from backends.model.timeline import Entry, Severity
 
 
@@ -36,7 +36,7 @@ def test_the_end_of_the_protection_is_part_of_the_move():
 
 
 def test_only_what_vmferry_has_sent_is_its_own():
-    sent = [Note(100, "moving", "", str(commands.move("web1", "bravo")))]
+    sent = [Note(100, "moving", "", str(constraint_commands.move("web1", "bravo")))]
     who = "root with crm_resource on alpha"
     assert credit(who, 101, "prefer", "web1", "bravo", sent) == "root with vmferry on alpha"
     for at, vm, node in ((200, "web1", "bravo"), (101, "web", "bravo"), (101, "web1", "alpha")):

@@ -7,52 +7,62 @@ import pytest
 from backends.journal.format import Note, encode, read
 from backends.journal.intents import ChangeIntent
 from backends.journal.old_commands import parse_line
-from backends.model import commands
 from backends.model.change import Step
 from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.commands import (
+    cib_commands,
+    constraint_commands,
+    definition_commands,
+    guest_commands,
+    history_commands,
+    node_commands,
+    op_commands,
+    power_commands,
+    resource_commands,
+)
 from backends.model.meaning import Meaning
 from backends.model.replace import replace
 
 BAN = Constraint("cli-ban-web1-on-alpha", "web1", "alpha", ConstraintKind.BAN)
-MOVE = commands.move("web1", "alpha")
+MOVE = constraint_commands.move("web1", "alpha")
 MIGRATE_TO = (("id", "web1-to"), ("name", "migrate_to"), ("interval", "0"), ("timeout", "60s"))
 COMMANDS = (
-    commands.patch("<diff/>", "patch"),
-    commands.moves({"web1": "bravo"}),
-    commands.moves({"web1": "bravo", "web2": "alpha"}),
+    cib_commands.patch("<diff/>", "patch"),
+    constraint_commands.moves({"web1": "bravo"}),
+    constraint_commands.moves({"web1": "bravo", "web2": "alpha"}),
     replace(MOVE, argv=(*MOVE.argv, "--lifetime", "PT2H")),
-    commands.ban("web1", "alpha", "PT2H"),
-    commands.clear("web1"),
-    commands.clear_move("web1", "alpha"),
-    commands.add_constraint(BAN),
-    commands.add_constraint(replace(BAN, node="bravo", expires="2030-01-01")),
-    commands.delete_constraint(BAN.id),
-    commands.take_turns({"web2": "web1"}),
-    commands.reprobe("web1"),
-    commands.clear_node_history("web1", "alpha"),
-    commands.cleanup("web1", "alpha"),
-    commands.hold("web1", "web2"),
-    commands.set_maintenance("web1"),
-    commands.release("web1", None),
-    commands.set_option("maintenance-mode", "true"),
-    commands.delete_option("maintenance-mode"),
-    commands.set_node_maintenance("alpha"),
-    commands.end_node_maintenance("alpha"),
-    commands.standby("alpha", on=True),
-    commands.standby("alpha", on=False),
-    commands.delete_standby("alpha"),
-    commands.confirm_fencing("alpha"),
-    commands.set_parameter("web1", "migrate_options", "--live --unsafe"),
-    commands.set_operation("web1", dict(MIGRATE_TO)),
-    commands.block_failed_migrations("web1", [MIGRATE_TO]),
-    commands.set_migration_parameter("web1", MIGRATE_TO, "migrate_options", "a & b"),
-    commands.end_probes("web1"),
-    commands.replace_element('<op id="web1-to"/>', "replace"),
-    commands.abort_job("web 1", "alpha"),
-    commands.power_off("web1", "alpha"),
-    commands.set_autostart("web1", "alpha", on=True),
-    commands.set_autostart("web1", "alpha", on=False),
-    commands.set_autostart("web1", "bravo", on=False),
+    constraint_commands.ban("web1", "alpha", "PT2H"),
+    constraint_commands.clear("web1"),
+    constraint_commands.clear_move("web1", "alpha"),
+    constraint_commands.add_constraint(BAN),
+    constraint_commands.add_constraint(replace(BAN, node="bravo", expires="2030-01-01")),
+    constraint_commands.delete_constraint(BAN.id),
+    constraint_commands.take_turns({"web2": "web1"}),
+    history_commands.reprobe("web1"),
+    history_commands.clear_node_history("web1", "alpha"),
+    history_commands.cleanup("web1", "alpha"),
+    resource_commands.hold("web1", "web2"),
+    resource_commands.set_maintenance("web1"),
+    resource_commands.release("web1", None),
+    cib_commands.set_option("maintenance-mode", "true"),
+    cib_commands.delete_option("maintenance-mode"),
+    node_commands.set_node_maintenance("alpha"),
+    node_commands.end_node_maintenance("alpha"),
+    node_commands.standby("alpha", on=True),
+    node_commands.standby("alpha", on=False),
+    node_commands.delete_standby("alpha"),
+    power_commands.confirm_fencing("alpha"),
+    resource_commands.set_parameter("web1", "migrate_options", "--live --unsafe"),
+    op_commands.set_operation("web1", dict(MIGRATE_TO)),
+    op_commands.block_failed_migrations("web1", [MIGRATE_TO]),
+    op_commands.set_migration_parameter("web1", MIGRATE_TO, "migrate_options", "a & b"),
+    constraint_commands.end_probes("web1"),
+    cib_commands.replace_element('<op id="web1-to"/>', "replace"),
+    guest_commands.abort_job("web 1", "alpha"),
+    guest_commands.power_off("web1", "alpha"),
+    definition_commands.set_autostart("web1", "alpha", on=True),
+    definition_commands.set_autostart("web1", "alpha", on=False),
+    definition_commands.set_autostart("web1", "bravo", on=False),
 )
 
 

@@ -8,7 +8,13 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import (
+    constraint_commands,
+    guest_commands,
+    node_commands,
+    op_commands,
+    resource_commands,
+)
 from backends.model.plan import Command
 from backends.model.quoting import escaped
 
@@ -43,11 +49,11 @@ def test_what_xml_can_carry_is_not_refused(text: str) -> None:
 
 @given(AWKWARD, AWKWARD)
 def test_no_name_adds_anything_to_what_is_sent(vm: str, node: str) -> None:
-    wishes = parsed(commands.move_together({vm: node, "web2": node}).argv[-1])
+    wishes = parsed(constraint_commands.move_together({vm: node, "web2": node}).argv[-1])
     assert [(each.get("rsc"), each.get("node")) for each in wishes] == [(vm, node), ("web2", node)]
-    primitive = parsed(commands.set_operation(vm, {"id": node, "name": "migrate_to"}).argv[-1])
+    primitive = parsed(op_commands.set_operation(vm, {"id": node, "name": "migrate_to"}).argv[-1])
     assert [each.tag for each in primitive.iter()] == ["primitive", "operations", "op"]
-    override = commands.override_migration(
+    override = op_commands.override_migration(
         vm, (("id", node),), None, block=True, timeout_s=None, parameters={"migrate_options": vm}
     )
     [operation] = parsed(override.argv[-1]).iter("op")
@@ -64,13 +70,13 @@ def test_a_command_is_shown_as_a_shell_would_take_it(words: list[str]) -> None:
 @given(st.text(min_size=1), st.text(min_size=1))
 def test_no_name_becomes_more_than_one_word(name: str, node: str) -> None:
     for command in (
-        commands.move(name, node),
-        commands.clear(name),
-        commands.set_maintenance(name),
-        commands.restore_maintenance(name, None),
-        commands.standby(node, on=True),
-        commands.abort_job(name, node),
-        commands.set_downtime(name, node, 500),
+        constraint_commands.move(name, node),
+        constraint_commands.clear(name),
+        resource_commands.set_maintenance(name),
+        resource_commands.restore_maintenance(name, None),
+        node_commands.standby(node, on=True),
+        guest_commands.abort_job(name, node),
+        guest_commands.set_downtime(name, node, 500),
     ):
         assert shlex.split(str(command)) == list(command.argv)
-    assert commands.move(name, node).argv[-4:] == ("--resource", name, "--node", node)
+    assert constraint_commands.move(name, node).argv[-4:] == ("--resource", name, "--node", node)

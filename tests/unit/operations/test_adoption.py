@@ -10,8 +10,8 @@ from lxml import etree
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.resources import Resource, parse_configuration
 from backends.domain.model import Domain
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.commands import definition_commands, resource_commands
 from backends.model.errors import Refused
 from backends.operations.workflows.adoption.resource import (
     Wishes,
@@ -162,7 +162,7 @@ def test_a_value_on_migrate_to_is_corrected_there_even_for_a_stopped_vm():
 
 def test_parameters_are_compared_unless_an_earlier_release_stored_the_settings():
     changed = list_settings(
-        edited(CIB, [commands.set_parameter("vm_a", "migration_user", "x")]), "vm_a"
+        edited(CIB, [resource_commands.set_parameter("vm_a", "migration_user", "x")]), "vm_a"
     )
     assert not are_same(changed, list_settings(CIB, "vm_a"))
     assert are_same(changed, ("allow-migrate=None",))
@@ -172,7 +172,7 @@ def test_a_definition_is_written_whole_or_not_at_all_and_replaces_nothing(tmp_pa
     path, xml = tmp_path / "new $(folder)" / "wiki.xml", "<graphics passwd='hidden'/>"
 
     def write(content: str, arrived: int | None = None) -> bool:
-        command = commands.create_definition(str(path), content, "alpha")
+        command = definition_commands.create_definition(str(path), content, "alpha")
         assert content not in str(command)
         return (
             subprocess.run(command.argv, input=command.stdin[:arrived], text=True).returncode == 0

@@ -2,9 +2,9 @@
 
 import pytest
 
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome
 from backends.model.cluster import Failure, Operation, VMState
+from backends.model.commands import history_commands
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.vm_settings import VMSettings
@@ -88,7 +88,7 @@ def test_history_of_a_vm_is_not_cleared_along_with_its_group():
     members = Resource("shop", ResourceKind.GROUP), service("ip", "alpha", parent="shop")
     cluster = failed(with_resources(with_vm(HEALTHY, group="shop"), *members), "ip")
     assert plan_change(cluster, ChangeKind.CLEANUP, "ip").commands == (
-        commands.reprobe("ip", "alpha"),
+        history_commands.reprobe("ip", "alpha"),
     )
     assert "one of its members" in plan_change(cluster, ChangeKind.REFRESH, "shop")
 

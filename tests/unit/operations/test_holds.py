@@ -2,9 +2,9 @@
 
 import pytest
 
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import NodeState
+from backends.model.commands import resource_commands
 from backends.model.effects import meta_changed_by
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
@@ -175,7 +175,7 @@ def test_protection_stays_while_the_vm_is_blocked_or_migrates_again(facts, actio
 
 def test_guard_does_not_end_like_a_hold_without_a_probe():
     records = [hold("web1", "web1"), hold("db", "web1")]
-    assert list_releases(records) == [commands.release("db", None)]
+    assert list_releases(records) == [resource_commands.release("db", None)]
 
 
 def test_rescue_takes_over_only_the_holds_for_its_own_vm():

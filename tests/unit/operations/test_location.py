@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import NodeState, Operation
+from backends.model.commands import history_commands
 from backends.model.replace import replace
 from backends.operations.sending.run import Run
 from backends.operations.supervising.rescue import location
@@ -20,7 +20,7 @@ VM = vm("web1", history=(STARTED, LEFT))
 
 
 def test_all_nodes_at_once() -> None:
-    assert probe_commands(make_cluster(VM), VM) == (commands.reprobe("web1"),)
+    assert probe_commands(make_cluster(VM), VM) == (history_commands.reprobe("web1"),)
 
 
 def test_node_by_node_where_one_would_not_answer() -> None:
@@ -30,8 +30,8 @@ def test_node_by_node_where_one_would_not_answer() -> None:
     )
     told = probe_commands(replace(make_cluster(VM), nodes=nodes), VM, {"charlie"})
     assert told == (
-        commands.reprobe("web1", "alpha"),
-        commands.reprobe("web1", "charlie"),
+        history_commands.reprobe("web1", "alpha"),
+        history_commands.reprobe("web1", "charlie"),
     )
     assert str(told[0]) == "crm_resource --refresh --resource web1 --node alpha --force"
 

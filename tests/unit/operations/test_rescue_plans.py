@@ -3,8 +3,8 @@
 import pytest
 
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Constraint, ConstraintKind, Phase
+from backends.model.commands import resource_commands
 from backends.model.record import TURN, Life, Setting
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.supervising.policy import Copy, Situation, Step, next_step
@@ -23,7 +23,7 @@ from support.operations.states import (
 )
 
 ABANDONED = hold("web1", "web1", "false", life=Life.ABANDONED)
-HELD = {"maintenance": True, "own_maintenance": commands.HELD}
+HELD = {"maintenance": True, "own_maintenance": resource_commands.HELD}
 STUCK = migrating(phase=Phase.SWITCHING, **HELD)
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import Fencing, Operation, Phase, VMState
+from backends.model.commands import history_commands
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.operations.sending.waiter import expects_migration
@@ -85,7 +85,7 @@ def test_migration_is_stuck_only_if_pacemaker_will_not_finish_it(cluster, is_stu
     ],
 )
 def test_history_on_the_source_is_cleared_only_if_nothing_but_its_stop_is_due(cluster):
-    assert skip_due_stops(ARRIVED) == [commands.clear_node_history("web1", "alpha")]
+    assert skip_due_stops(ARRIVED) == [history_commands.clear_node_history("web1", "alpha")]
     assert not skip_due_stops(cluster)
 
 

@@ -17,7 +17,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import capabilities, domain, qemu_release, unanswered
 from backends.domain.model import Capability, Domain, Features
 from backends.domain.values import select, text, texts
-from backends.model.commands import VIRSH
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.errors import BadAnswer
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, RUN_UNKNOWN, Impact

@@ -19,7 +19,7 @@ from backends.doctor.checks.guest.definitions import DEFINED, parse_defined
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domain, name_of_domain, unanswered
 from backends.model.cluster import VM
-from backends.model.commands import VIRSH
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import AT_RISK, HARMLESS, Impact, Start, Stop
 from backends.model.loss import Loss, LossKind

@@ -19,7 +19,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.domain.model import Domain
 from backends.model.cluster import VM
-from backends.model.commands import VIRSH
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
 from backends.model.impact import Effect, Impact, Now, Start, Stop
 from backends.model.loss import Loss, LossKind

@@ -8,8 +8,8 @@ from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.doctor.uris import TRANSPORTS, remote_uri, transport_of
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, MIGRATION_UNKNOWN, RESTARTS, UNPROTECTED
 from backends.pacemaker.agents import ALTEEVE_SERVER
@@ -90,7 +90,9 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
         f"allow-migrate is {said or 'not set'}",
         "a move, a standby or a rebalancing shuts the guest down and boots it elsewhere",
         vm=vm.id,
-        fixes=() if fails_over else Fix.of(commands.set_meta(vm.id, "allow-migrate", "true")),
+        fixes=()
+        if fails_over
+        else Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "true")),
         impact=RESTARTS,
         code=Code.NOT_PREPARED if fails_over else Code.NOT_ALLOWED,
     )
@@ -123,7 +125,7 @@ def _judge_role(vm: VM, resource: Resource) -> Iterator[Finding]:
         f"target-role is {role}",
         "only Started and Stopped have a meaning for a VM",
         vm=vm.id,
-        fixes=Fix.of(commands.set_meta(vm.id, "target-role", "Started")),
+        fixes=Fix.of(resource_commands.set_meta(vm.id, "target-role", "Started")),
         impact=HARMLESS,
     )
 

@@ -20,8 +20,8 @@ from backends.analysis.constraints import (
 )
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind
+from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED
 from backends.model.quoting import escaped
@@ -47,7 +47,7 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
     names = ", ".join(constraint.id for constraint in left)
     banned = any(each.kind is ConstraintKind.BAN for each in left)
     nodes = dict.fromkeys(each.node for each in left if each.node is not None)
-    some = Fix.of(*(commands.clear_move(vm.id, node) for node in nodes))
+    some = Fix.of(*(constraint_commands.clear_move(vm.id, node) for node in nodes))
     yield Finding(
         Topic.RESOURCE,
         "leftover constraints",
@@ -76,7 +76,7 @@ def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
             f"the node named in {', '.join(each.id for each in gone)} has left the cluster",
             "that has no effect until a node of this name joins",
             vm=vm.id,
-            fixes=Fix.of(*(commands.delete_constraint(each.id) for each in gone)),
+            fixes=Fix.of(*(constraint_commands.delete_constraint(each.id) for each in gone)),
             code=Code.LEFTOVERS,
             impact=HARMLESS,
         )
@@ -113,7 +113,7 @@ def _renamed(vm: str, node: str) -> tuple[str, str]:
         f'node="{escaped(node)}" score="{_HOME_SCORE}"/>'
     )
     create = ("cibadmin", "--create", "--scope", "constraints", "--xml-text", wish)
-    return shlex.join(create), str(commands.clear_move(vm, node))
+    return shlex.join(create), str(constraint_commands.clear_move(vm, node))
 
 
 CHECK = Check(Topic.RESOURCE, "constraints", judge, in_plan=("leftover constraints", "placement"))

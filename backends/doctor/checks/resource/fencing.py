@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from backends.analysis.fencing import members, why_not_fenced_by
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model import commands
 from backends.model.audit import FenceSetup
 from backends.model.cluster import NodeKind
+from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, NOW_UNKNOWN, UNPROTECTED
 from backends.model.replace import replace
@@ -110,7 +110,7 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
                 "when its node is lost it is started elsewhere before that node is fenced, and two "
                 "guests write to its disks",
                 vm=vm.id,
-                fixes=Fix.of(commands.set_meta(vm.id, "requires", "fencing")),
+                fixes=Fix.of(resource_commands.set_meta(vm.id, "requires", "fencing")),
                 impact=UNPROTECTED,
             )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.doctor.resources import ConfiguredOperation, Resource
-from backends.model import commands
+from backends.model.commands import op_commands, resource_commands
 from backends.model.findings import Fix
 
 
@@ -24,7 +24,7 @@ def set_operation(resource: Resource, name: str, **options: str) -> tuple[Fix, .
         **dict(written.own),
         **options,
     }
-    return Fix.of(commands.set_operation(resource.id, entry))
+    return Fix.of(op_commands.set_operation(resource.id, entry))
 
 
 def set_for_migrations(
@@ -39,7 +39,9 @@ def set_for_migrations(
     written = resource.written_operations.get("migrate_to", ConfiguredOperation())
     ids = written.parameter_ids.get(name)
     if written.own and (ids is not None or not is_stopped):
-        return Fix.of(commands.set_migration_parameter(resource.id, written.own, name, value, ids))
+        return Fix.of(
+            op_commands.set_migration_parameter(resource.id, written.own, name, value, ids)
+        )
     if ids is not None:
         return set_operation(resource, "migrate_to", **{name: value})
-    return Fix.of(commands.set_parameter(resource.id, name, value), restarts=True)
+    return Fix.of(resource_commands.set_parameter(resource.id, name, value), restarts=True)

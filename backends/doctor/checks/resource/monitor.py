@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
-from backends.model import commands
+from backends.model.commands import op_commands
 from backends.model.findings import Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS
 
@@ -35,7 +35,7 @@ def _advise(resource: Resource) -> tuple[Fix, ...]:
     if is_shared or "monitor" in resource.operations:
         return (Fix((f"# give {resource.id} an enabled monitor with interval=10s timeout=30s",)),)
     entry = {"id": f"{resource.id}-monitor-interval-10s", "name": "monitor", "interval": "10s"}
-    return Fix.of(commands.set_operation(resource.id, entry | {"timeout": "30s"}))
+    return Fix.of(op_commands.set_operation(resource.id, entry | {"timeout": "30s"}))
 
 
 CHECK = Check(Topic.RESOURCE, _CHECK, judge)

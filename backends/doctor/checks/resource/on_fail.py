@@ -21,7 +21,7 @@ from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import ConfiguredOperation, Resource
-from backends.model import commands
+from backends.model.commands import op_commands, resource_commands
 from backends.model.findings import Finding, Fix, State, Topic
 from backends.model.impact import MIGRATION_RISKY, MIGRATION_UNKNOWN, UNPROTECTED
 from backends.model.text import with_reason
@@ -168,7 +168,7 @@ def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
     written = [resource.written_operations.get(each, ConfiguredOperation()) for each in names]
     own = [each.own for each in written if each.own]
     if len(own) == len(written):
-        return Fix.of(commands.block_failed_migrations(resource.id, own))
+        return Fix.of(op_commands.block_failed_migrations(resource.id, own))
     return tuple(
         fix for name in names for fix in set_operation(resource, name, **{"on-fail": _BLOCK})
     )
@@ -185,7 +185,7 @@ def _judge_expiry(vm: str, resource: Resource) -> Iterator[Finding]:
             "a failed migration stays blocked only for that long, then Pacemaker migrates or "
             "restarts the guest; vmferry switches it off for its own moves",
             vm=vm,
-            fixes=Fix.of(commands.set_meta(resource.id, _EXPIRY, "0")),
+            fixes=Fix.of(resource_commands.set_meta(resource.id, _EXPIRY, "0")),
             impact=MIGRATION_RISKY,
         )
 

@@ -32,7 +32,7 @@ from backends.doctor.uris import (
     scheme_of,
     transport_of,
 )
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.findings import Finding, Fix, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, MIGRATION_RISKY, RUN_UNKNOWN, Impact
 from backends.model.replace import replace
@@ -92,7 +92,7 @@ def _refused(resource: Resource) -> Iterator[Finding]:
                 why = "the agent refuses every migration"
                 yield _wrong(name, seen, why, *set_for_migrations(resource, name, value))
             else:
-                command = commands.set_parameter(resource.id, name, value)
+                command = resource_commands.set_parameter(resource.id, name, value)
                 yield _wrong(
                     name, seen, _EVERY_ACTION, *Fix.of(command, restarts=True), impact=CANNOT_RUN
                 )

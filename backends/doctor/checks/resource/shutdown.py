@@ -14,7 +14,7 @@ from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
-from backends.model import commands
+from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import UNCLEAN_STOP
 from backends.model.replace import replace
@@ -86,7 +86,7 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
         )
     elif ignored and not said:
         named = [mode for mode in ignored.split(",") if mode in _MODES]
-        instead = commands.set_parameter(resource.id, "CRM_shutdown_mode", ",".join(named))
+        instead = resource_commands.set_parameter(resource.id, "CRM_shutdown_mode", ",".join(named))
         yield Finding(
             Topic.RESOURCE,
             "shutdown_mode",

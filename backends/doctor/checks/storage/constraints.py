@@ -10,8 +10,8 @@ from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import CibResources, Resource
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNCLEAN_STOP, UNPROTECTED, Impact, Start
 from backends.model.plan import Command
@@ -132,7 +132,7 @@ def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
     if not is_cli_constraint(name):
         return replace(finding, state=State.NOT_USED)
     nodes = restriction.banned or restriction.preferred
-    clear = Fix(tuple(str(commands.clear_move(resource, node)) for node in nodes))
+    clear = Fix(tuple(str(constraint_commands.clear_move(resource, node)) for node in nodes))
     return replace(finding, why=with_reason("a move or a ban left it behind", why), fixes=(clear,))
 
 
@@ -143,7 +143,7 @@ def _of_fence_handler(context: CheckContext, restriction: Restriction, finding: 
         why = with_reason(
             "DRBD's fence handler left it behind, and the replicas are in sync", finding.why
         )
-        delete = Fix((str(commands.delete_constraint(restriction.id)),))
+        delete = Fix((str(constraint_commands.delete_constraint(restriction.id)),))
         return replace(finding, why=why, fixes=(delete,))
     why = f"{finding.why}. Leave it until DRBD is in sync: it keeps them from outdated data"
     return replace(finding, why=why)

@@ -19,8 +19,8 @@ from backends.doctor.checks.storage.paths import PathInfo, Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.domain.model import Disk
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import resource_commands
 from backends.model.failures import cite
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, State, Topic
 from backends.model.impact import (
@@ -340,7 +340,7 @@ def _of_failover(vm: VM, resource: Resource, disk: str, mount: Resource) -> Find
     if resource.allow_migrate is False:
         return _finding(vm, State.OK, seen, "", impact=HARMLESS)
     why = "a live migration needs it on two, and mounting it twice would destroy it"
-    fixes = Fix.of(commands.set_meta(vm.id, "allow-migrate", "false"))
+    fixes = Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "false"))
     return _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=MIGRATION_FAILS)
 
 

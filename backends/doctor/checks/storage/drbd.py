@@ -19,7 +19,7 @@ from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource as CibResource
-from backends.model.commands import set_meta
+from backends.model.commands.resource_commands import set_meta
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from lxml import etree
 
 from backends.doctor.resources import Resource
-from backends.model.commands import create_element
+from backends.model.commands.cib_commands import create_element
 from backends.model.plan import Command
 
 

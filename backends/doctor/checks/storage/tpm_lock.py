@@ -21,8 +21,8 @@ import msgspec
 from backends.doctor.checks.guest.tpm import LOST
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import PROCESSES, decode, libvirt_release
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import resource_commands
 from backends.model.errors import BadAnswer
 from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN, Effect, Impact
@@ -84,7 +84,7 @@ def _finding(vm: VM, node: str, seen: str, way: MigrationPath, impact: Impact) -
     if impact is _DELETES:
         fixes += (
             Fix(("libvirt has to take it for shared: see shared_filesystems in qemu.conf",)),
-            *Fix.of(commands.set_meta(vm.id, "allow-migrate", "false")),
+            *Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "false")),
         )
     return Finding(
         Topic.STORAGE,

@@ -23,9 +23,9 @@ from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Fencing, VMState
+from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
     Outdated,
@@ -144,7 +144,7 @@ async def _carry_out(
     if is_own:
         arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
         record_holds(run.entry, arrived)
-        holds = (commands.hold(name, name), *(hold.begin(name) for hold in arrived))
+        holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
         await run.during_copy(lambda _: holds, Stage.GUARDING)
         await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
     if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
@@ -332,7 +332,7 @@ def _report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
 
 def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
     """Return whether the guard has ended. A colleague's maintenance may have taken its place."""
-    is_held = vm.own_maintenance == commands.HELD or find_guard(cluster, vm.id) is not None
+    is_held = vm.own_maintenance == resource_commands.HELD or find_guard(cluster, vm.id) is not None
     return vm.own_maintenance == before or not is_held
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import nullcontext
 
-from backends.model import commands
 from backends.model.cluster import VM, Phase
+from backends.model.commands import history_commands, resource_commands
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard, list_holds
@@ -36,7 +36,9 @@ async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[]
     if claim is not None and claim.is_move:
         intent = replace(intent, calls=claim.calls, maintenance=None)
     else:
-        await run.require_permission([commands.hold(vm.id, vm.id), commands.reprobe(vm.id)])
+        await run.require_permission(
+            [resource_commands.hold(vm.id, vm.id), history_commands.reprobe(vm.id)]
+        )
     with nullcontext(run) if claim and claim.is_move else run.begin(intent) as part:
         await finish_rescue(part, replace(intent, at=part.entry.intent.at), on_held)
 

@@ -12,9 +12,9 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import JournalEntry
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import Cluster, Fencing, Phase, VMState
+from backends.model.commands import resource_commands
 from backends.model.errors import Outdated, Refused, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
@@ -201,7 +201,7 @@ def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
     resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
     value = resource.own_maintenance if resource else None
     if value != "true":
-        return value != commands.HELD
+        return value != resource_commands.HELD
     # Colleagues write this spelling. So did earlier releases, the first of them without a record.
     is_recorded = any(r.resource == hold.resource and r.maintenance for r in cluster.records)
     return not is_recorded and run.entry.intent.run is not None

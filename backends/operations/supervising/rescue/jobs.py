@@ -15,8 +15,8 @@ from msgspec import Struct
 from backends.analysis.op_history import last_operation
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.findings import Probe
 from backends.model.plan import Command
@@ -50,7 +50,7 @@ class Job(Struct, frozen=True):
 
 async def ask_job(backend: Backend, node: str, domain: str) -> Job:
     """Return the domain's job on that node. The request takes the same path as an abort."""
-    probe = Probe.of(f"job {domain}", *commands.VIRSH, "domjobinfo", domain)
+    probe = Probe.of(f"job {domain}", *guest_commands.VIRSH, "domjobinfo", domain)
     facts = await backend.collect(node, [probe])
     if facts.error is not None:
         return Job(None, facts.error)
@@ -118,7 +118,7 @@ async def abort_job(run: Run, vm: VM, source: str) -> bool:
     """Abort the domain's job, which the caller has just seen to be an outgoing migration. Return
     whether libvirt has accepted that. If not, the job may have ended by itself, or still run."""
     try:
-        await run.on_node(commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
+        await run.on_node(guest_commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
     except (CommandFailed, TimedOut, Unreachable) as error:
         run.say(Stage.ABORTING, with_reason("libvirt has not confirmed the abort", error.what))
         return False

@@ -10,10 +10,10 @@ from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
 from backends.model.cluster_shell import ClusterShell, in_shell
-from backends.model.commands import confirm_fencing
+from backends.model.commands import history_commands
+from backends.model.commands.power_commands import confirm_fencing
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -188,10 +188,10 @@ def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tup
     one by one: a probe of all nodes would wait for that one forever.
     """
     if not any(node.state is NodeState.PENDING for node in cluster.nodes):
-        return (commands.reprobe(vm.id),)
+        return (history_commands.reprobe(vm.id),)
     known = {op.node for op in vm.history} | set(nodes)
     asked = [node.name for node in cluster.nodes if node.name in known and can_be_probed(node)]
-    return tuple(commands.reprobe(vm.id, node) for node in asked)
+    return tuple(history_commands.reprobe(vm.id, node) for node in asked)
 
 
 def skip_due_stops(cluster: Cluster) -> list[Command]:
@@ -200,7 +200,10 @@ def skip_due_stops(cluster: Cluster) -> list[Command]:
     While such a stop is due, Pacemaker restarts every VM that is ordered after the migrated one as
     soon as it may. The guest has left the source, so nothing is there to stop.
     """
-    return [commands.clear_node_history(each.vm, each.source) for each in list_due_stops(cluster)]
+    return [
+        history_commands.clear_node_history(each.vm, each.source)
+        for each in list_due_stops(cluster)
+    ]
 
 
 async def finish_arrivals(run: Run) -> None:

@@ -13,8 +13,8 @@ from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
+from backends.model.commands import constraint_commands, edit_marks, node_commands
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
@@ -111,7 +111,7 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     if not planned:
         return next(iter(retractions), None)
     pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
-    for anchor in (*retractions, commands.permanent(commands.add_constraint(pin))):
+    for anchor in (*retractions, edit_marks.permanent(constraint_commands.add_constraint(pin))):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
@@ -124,10 +124,16 @@ def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
     """Yield the commands that revert a standby or a ban which this operation has set."""
     cluster = run.cluster
     node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
-    lift_ban = replace(commands.clear_move(vm, source), purpose=f"lift its ban from {source}")
+    lift_ban = replace(
+        constraint_commands.clear_move(vm, source), purpose=f"lift its ban from {source}"
+    )
     for is_in_force, cause, anchor in (
-        (node.standby, commands.standby(source, on=True), commands.delete_standby(source)),
-        (any(ban.node == source for ban in bans), commands.ban(vm, source), lift_ban),
+        (
+            node.standby,
+            node_commands.standby(source, on=True),
+            node_commands.delete_standby(source),
+        ),
+        (any(ban.node == source for ban in bans), constraint_commands.ban(vm, source), lift_ban),
     ):
         if is_in_force and run.has_sent(cause):
             yield anchor

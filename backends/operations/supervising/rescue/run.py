@@ -21,7 +21,6 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent, RescueIntent
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import (
     VM,
@@ -32,6 +31,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
+from backends.model.commands import constraint_commands, guest_commands, resource_commands
 from backends.model.errors import Refused, TimedOut
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life
@@ -163,7 +163,9 @@ def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
     def is_cause(each: Constraint) -> bool:
         if each.kind is ConstraintKind.PREFER:
             return each.node == intent.target
-        return each.node == intent.source and run.has_sent(commands.ban(each.vm, each.node or ""))
+        return each.node == intent.source and run.has_sent(
+            constraint_commands.ban(each.vm, each.node or "")
+        )
 
     return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
 
@@ -178,7 +180,7 @@ def steps(
 ) -> tuple[Command, ...]:
     """Return the commands that will be sent, in order, to be shown to the operator."""
     intent = replace(make_intent(cluster, vm, way), earlier=earlier, shown=shown)
-    abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
+    abort = guest_commands.abort_job(vm.domain or vm.id, intent.source or "")
     if way is RescueMode.CUT:
         return (abort,)
     inner = (
@@ -188,10 +190,10 @@ def steps(
         *probe_commands(cluster, vm),
     )
     return (
-        commands.hold(vm.id, vm.id),
+        resource_commands.hold(vm.id, vm.id),
         *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
         *list_group_clearing(intent, cluster),
-        commands.release(vm.id, intent.maintenance),
+        resource_commands.release(vm.id, intent.maintenance),
     )
 
 
@@ -287,7 +289,9 @@ async def rescue(
     except TimedOut:
         if way is not RescueMode.GUARD:
             raise
-        plan = RescuePlan((commands.hold(vm_id, vm_id),))  # each later step asks for itself
+        plan = RescuePlan(
+            (resource_commands.hold(vm_id, vm_id),)
+        )  # each later step asks for itself
     if plan.objection is not None:
         removable = list_removable(intent, run.cluster)
         if shown is not None and (new := [each.id for each in removable if each not in shown]):

@@ -12,9 +12,9 @@ from backends.doctor.checks.storage.providers import filesystem
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import CibResources
 from backends.domain.update import keep_tpm, update_definition
-from backends.model import commands
 from backends.model.cluster import LOST, Cluster, NodeKind
-from backends.model.commands import LIBVIRT_FOLDER
+from backends.model.commands import definition_commands
+from backends.model.commands.definition_commands import LIBVIRT_FOLDER
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Code, Topic
 from backends.model.impact import Start
@@ -109,7 +109,7 @@ def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Co
                 what = f"updating libvirt's definition on {node} would change {draft.path}"
                 raise Refused(what, fix="name a file in another folder with --definition")
             how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "as it runs"
-            yield commands.define_xml(draft.domain, node, xml, how=how)
+            yield definition_commands.define_xml(draft.domain, node, xml, how=how)
 
 
 def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
@@ -154,4 +154,6 @@ def list_files(
             )
         nodes = [node for node in nodes if node in mounted]
     has_secrets = redact_xml(xml) != xml
-    return tuple(commands.create_definition(path, xml, n, has_secrets=has_secrets) for n in nodes)
+    return tuple(
+        definition_commands.create_definition(path, xml, n, has_secrets=has_secrets) for n in nodes
+    )

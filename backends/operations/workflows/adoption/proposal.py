@@ -10,9 +10,9 @@ from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.resources import CibResources, parse_configuration
 from backends.domain.parser import parse_domain
 from backends.journal.intents import AdoptionIntent
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
 from backends.model.cluster_shell import in_shell
+from backends.model.commands import cib_commands, constraint_commands, edit_marks, resource_commands
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
@@ -106,13 +106,13 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     needs = list_needs(configuration, draft, fitting.constraints)
     constraints = (*needs, *_locate(cluster, configuration, name, limits))
     settings = (bare, *fitting.settings, *_insist(draft, intent, fitting))
-    for extra in ((), (commands.set_meta(name, "resource-stickiness", _STICKINESS),)):
+    for extra in ((), (resource_commands.set_meta(name, "resource-stickiness", _STICKINESS),)):
         primitive = await run_in_thread(fold, cib, name, (*settings, *extra))
         actions = await _predict(backend, intent, (create(primitive), *constraints))
         if not (moves := [each for each in actions if each.resource == name]):
             break
-    edits = commands.together(
-        "create", (create(primitive), *constraints, commands.hold(name, name))
+    edits = edit_marks.together(
+        "create", (create(primitive), *constraints, resource_commands.hold(name, name))
     )
     files = list_files(fitting.context, draft, hosts, home)
     definitions, risks = tuple(list_definitions(draft, found)), find_risks(fitting.report, name)
@@ -178,7 +178,7 @@ def _begin_draft(
 def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
     if cluster.startup_probes is not True:
         what = "without enable-startup-probes, Pacemaker would not find a running guest"
-        enable = commands.set_option("enable-startup-probes", "true")
+        enable = cib_commands.set_option("enable-startup-probes", "true")
         raise Refused(what, fix=in_shell(str(enable), cluster.shell))
     if cluster.maintenance:
         raise Refused("the cluster is in maintenance mode, which hides what Pacemaker would do")
@@ -192,18 +192,18 @@ def _locate(
     is_opt_in = truth(configuration.options.get("symmetric-cluster")) is False
     for node in cluster.nodes:
         if is_opt_in or node.name in limits:
-            yield commands.locate(name, node.name, allowed=node.name not in limits)
+            yield constraint_commands.locate(name, node.name, allowed=node.name not in limits)
 
 
 def _insist(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[Command]:
     """What counts whatever the template, the defaults and the doctor say."""
     own = fitting.context.configuration.resources[draft.name]
     if fitting.obstacle:
-        yield commands.set_meta(own.id, "allow-migrate", "false")
+        yield resource_commands.set_meta(own.id, "allow-migrate", "false")
     if not intent.is_running:
-        yield commands.set_meta(own.id, "target-role", "Stopped")
+        yield resource_commands.set_meta(own.id, "target-role", "Stopped")
     elif own.meta.get("target-role", "started").lower() != "started":
-        yield commands.set_meta(own.id, "target-role", "Started")
+        yield resource_commands.set_meta(own.id, "target-role", "Started")
     for name, timeout in draft.wishes.timeouts.items():
         if name in own.written_operations:
             yield from filter(None, (f.command for f in set_operation(own, name, timeout=timeout)))
@@ -214,7 +214,7 @@ async def _predict(
 ) -> tuple[Action, ...]:
     """A simulated start on its node stands for the probe that finds it there. Raises `Refused`."""
     name, home = intent.name, intent.node
-    steps = [[*edits, commands.move(name, home)], [commands.clear(name)]]
+    steps = [[*edits, constraint_commands.move(name, home)], [constraint_commands.clear(name)]]
     actions = await add_killed_guests(backend, await backend.simulate_states(steps))
     start = (ActionKind.START, name, home, False)
     others = tuple(a for a in actions if (a.kind, a.resource, a.target, a.is_blocked) != start)

@@ -19,8 +19,8 @@ from backends.domain.parser import parse_domain
 from backends.domain.update import pin_identity, update_definition
 from backends.journal.format import End
 from backends.journal.intents import ReleaseIntent
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.commands import definition_commands, edit_marks, guest_commands
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -85,7 +85,7 @@ async def propose_release(
         *plan.definition,
         *list_detachments(name, removal),
         *list_forgetting(cluster, name),
-        *commands.together("delete", removal.deletions),
+        *edit_marks.together("delete", removal.deletions),
     )
     actions = await predict_side_effects(backend, steps)
     draft = Proposal(
@@ -125,8 +125,8 @@ async def _read_path(backend: Backend, name: str) -> str:
     own = read.resources[name]
     if node := own.meta.get("remote-node"):
         raise Refused(f"{name} is the guest node {node}", fix="remove that node first")
-    if own.parameters.get("hypervisor", commands.LIBVIRT_URI) != commands.LIBVIRT_URI:
-        raise Refused(f"only domains of {commands.LIBVIRT_URI} can be released")
+    if own.parameters.get("hypervisor", guest_commands.LIBVIRT_URI) != guest_commands.LIBVIRT_URI:
+        raise Refused(f"only domains of {guest_commands.LIBVIRT_URI} can be released")
     return own.config or ""
 
 
@@ -177,9 +177,9 @@ def _list_definition(
     if there.is_defined and xml.strip() == there.xml.strip():
         return ()
     if xml == there.file:
-        return (commands.define(intent.domain, intent.node, path),)
+        return (definition_commands.define(intent.domain, intent.node, path),)
     how = "as it runs" if there.is_running else f"from {path}"
-    return (commands.define_xml(intent.domain, intent.node, xml, how),)
+    return (definition_commands.define_xml(intent.domain, intent.node, xml, how),)
 
 
 def _list_differences(there: Presence, xml: str, path: str) -> Iterator[str]:
@@ -276,7 +276,9 @@ async def _finish(run: Run, intent: ReleaseIntent) -> None:
         raise WorkflowFailed(f"{name} is released, but its guest is no longer seen on any node")
     if moved := [node for node in nodes if node != intent.node]:
         what = f"{name} is released, but has got to {all_of(moved)}, where it may not be defined"
-        raise WorkflowFailed(what, fix=f"there: {commands.define(intent.domain, moved[0], None)}")
+        raise WorkflowFailed(
+            what, fix=f"there: {definition_commands.define(intent.domain, moved[0], None)}"
+        )
     state = f"runs on {all_of(nodes)}" if nodes else f"is shut off, and defined on {intent.node}"
     run.say(Stage.DONE, f"{name} is released: the domain {intent.domain} {state}")
 

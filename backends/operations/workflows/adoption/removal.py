@@ -11,8 +11,13 @@ from functools import partial
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import LOST, Cluster
+from backends.model.commands import (
+    constraint_commands,
+    edit_marks,
+    history_commands,
+    resource_commands,
+)
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.operations.progress import Stage
@@ -27,9 +32,14 @@ async def read_removal(backend: Backend, name: str) -> Removal:
 
 def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
     """The first write. If somebody ends the maintenance, `is-managed` prevents a second start."""
-    unmanage = commands.for_now(commands.set_meta(name, "is-managed", "false"), name)
-    edits = (commands.hold(name, name), unmanage, commands.end_probes(name), *removal.detachments)
-    return commands.together("detach", edits)
+    unmanage = edit_marks.for_now(resource_commands.set_meta(name, "is-managed", "false"), name)
+    edits = (
+        resource_commands.hold(name, name),
+        unmanage,
+        constraint_commands.end_probes(name),
+        *removal.detachments,
+    )
+    return edit_marks.together("detach", edits)
 
 
 def list_forgetting(cluster: Cluster, name: str) -> list[Command]:
@@ -38,7 +48,10 @@ def list_forgetting(cluster: Cluster, name: str) -> list[Command]:
         return []
     known = {*vm.nodes, *(operation.node for operation in vm.history)}
     nodes = (n.name for n in cluster.nodes if n.name in known and n.state not in LOST)
-    return [commands.clear_node_history(name, n) for n in sorted(nodes, key=vm.nodes.__contains__)]
+    return [
+        history_commands.clear_node_history(name, n)
+        for n in sorted(nodes, key=vm.nodes.__contains__)
+    ]
 
 
 async def finish_removal(run: Run, name: str) -> None:
@@ -64,8 +77,11 @@ async def finish_removal(run: Run, name: str) -> None:
 
     def list_deletions(cluster: Cluster) -> tuple[Command, ...]:
         vm = cluster.vm(name)
-        late = (commands.delete_constraint(each.id) for each in (vm.constraints if vm else ()))
-        return commands.together("delete", (*removal.detachments, *late, *removal.deletions))
+        late = (
+            constraint_commands.delete_constraint(each.id)
+            for each in (vm.constraints if vm else ())
+        )
+        return edit_marks.together("delete", (*removal.detachments, *late, *removal.deletions))
 
     await run.change(list_deletions, Stage.RELEASING, check=require_forgotten)
 

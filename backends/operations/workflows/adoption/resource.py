@@ -13,8 +13,8 @@ from msgspec import Struct, field
 from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.leases import MEMBER
 from backends.doctor.resources import CibResources, Resource, parse_configuration
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import cib_commands, guest_commands
 from backends.model.errors import Refused, Unknown
 from backends.model.plan import Command
 from backends.operations.workflows.fixes.habits import TIMEOUTS, commonest, majority, usual_timeout
@@ -107,8 +107,13 @@ def draft_resource(
     if wishes.transport:
         parameters.pop("remoteuri", None)
         parameters["migration_transport"] = wishes.transport
-    if {**bare.parameters, **parameters}.get("hypervisor") not in (None, commands.LIBVIRT_URI):
-        raise Refused(f"only domains of {commands.LIBVIRT_URI} can be adopted", fix="use --like")
+    if {**bare.parameters, **parameters}.get("hypervisor") not in (
+        None,
+        guest_commands.LIBVIRT_URI,
+    ):
+        raise Refused(
+            f"only domains of {guest_commands.LIBVIRT_URI} can be adopted", fix="use --like"
+        )
     new = _lacking(parameters, bare.parameters)
     _add_set(primitive, "instance_attributes", agents.own_names(bare.agent, new))
     _add_set(
@@ -130,7 +135,7 @@ def create(primitive: etree._Element) -> Command:
     agent = ":".join(primitive.get(each, "") for each in ("class", "provider", "type"))
     kind = f"template {primitive.get('template')}" if primitive.get("template") else agent
     xml = etree.tostring(primitive, encoding="unicode", with_tail=False)
-    return commands.create_element(
+    return cib_commands.create_element(
         "resources", xml, f"create the resource {primitive.get('id')} ({kind})"
     )
 

@@ -15,8 +15,8 @@ from msgspec import Struct
 from backends.analysis.states import standing_text
 from backends.journal.format import End
 from backends.journal.intents import AdoptionIntent
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import definition_commands, resource_commands
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -54,7 +54,7 @@ class Adoption(Struct, frozen=True):
     @property
     def commands(self) -> tuple[Command, ...]:
         autostart = _list_autostart(self.intent, on=False)
-        end = commands.release(self.intent.name, None)
+        end = resource_commands.release(self.intent.name, None)
         return (*self.files, *self.definitions, *self.edits, *autostart, end)
 
 
@@ -115,7 +115,9 @@ def _is_held(run: Run, intent: AdoptionIntent) -> bool:
 
 
 def _list_autostart(intent: AdoptionIntent, *, on: bool) -> list[Command]:
-    return [commands.set_autostart(intent.domain, node, on=on) for node in intent.autostart]
+    return [
+        definition_commands.set_autostart(intent.domain, node, on=on) for node in intent.autostart
+    ]
 
 
 async def _finish(run: Run, intent: AdoptionIntent) -> None:
@@ -138,7 +140,7 @@ async def _finish(run: Run, intent: AdoptionIntent) -> None:
 
 
 async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
-    name, end = intent.name, commands.release(intent.name, None)
+    name, end = intent.name, resource_commands.release(intent.name, None)
 
     async def require_found() -> None:
         nodes, vm = await _require_in_place(run, intent), require_vm(run.cluster, name)

@@ -11,7 +11,7 @@ from backends.backend import Backend
 from backends.domain.comparison import compare
 from backends.domain.parser import parse_domain
 from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
-from backends.model.commands import VIRSH
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.operations.checks.census import DOMAINS, take_census

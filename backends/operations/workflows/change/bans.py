@@ -9,9 +9,9 @@ import math
 import re
 from datetime import UTC, datetime
 
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.commands import constraint_commands, edit_marks
 from backends.model.replace import replace
 from backends.operations.workflows.change.request import Request
 from backends.operations.workflows.change.vms import why_unmanaged
@@ -62,7 +62,7 @@ def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change 
             lifetime_s=lifetime_s,
             replaces=(new.id,),
         )
-    ban = Step(commands.ban(vm.id, node, _duration(lifetime_s)), Outcome.AWAY, node)
+    ban = Step(constraint_commands.ban(vm.id, node, _duration(lifetime_s)), Outcome.AWAY, node)
     steps, undo = (*map(_lift, old), ban), (_lift(new),)
     return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
 
@@ -152,19 +152,19 @@ def _having(vm: VM, kind: ConstraintKind, node: str | None = None) -> tuple[Cons
 
 
 def _set(constraint: Constraint) -> Step:
-    command = commands.add_constraint(constraint)
+    command = constraint_commands.add_constraint(constraint)
     return Step(command, _SET[constraint.kind], constraint.node or "")
 
 
 def _overwrite(constraint: Constraint) -> Step:
     """Replace the constraint of that id by a patch. `cibadmin --modify` would merge the two."""
     step = _set(constraint)
-    return replace(step, command=commands.permanent(step.command))
+    return replace(step, command=edit_marks.permanent(step.command))
 
 
 def _lift(constraint: Constraint) -> Step:
     """`crm_resource --clear` would remove both the ban and the preference for the node."""
-    command = commands.delete_constraint(constraint.id)
+    command = constraint_commands.delete_constraint(constraint.id)
     return Step(command, _LIFTED[constraint.kind], constraint.node or "")
 
 

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 
 from backends.analysis.op_history import failed_migration
 from backends.analysis.preconditions import unprotected
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
+from backends.model.commands import history_commands, resource_commands
 from backends.model.resources import ResourceKind
 from backends.model.text import all_of
 from backends.operations.workflows.change.request import Request
@@ -73,7 +73,7 @@ def _of_resource(
         )
     groups = {vm.group for vm in cluster.vms if vm.group is not None}
     alone = kind is ChangeKind.REFRESH or (resource is not None and resource.parent in groups)
-    command = commands.reprobe if alone else commands.cleanup
+    command = history_commands.reprobe if alone else history_commands.cleanup
     steps = tuple(Step(command(name, node), Outcome.PROBED, node) for node in nodes)
     return Change(kind, steps, vm=name)
 
@@ -84,9 +84,11 @@ def _of_vm(cluster: Cluster, kind: ChangeKind, vm: VM, nodes: Sequence[str]) -> 
         return f"a migration of {name} has failed: `vmferry abort {name}` recovers it (key a)"
     if (unmet := unprotected(cluster, vm)) is not None:
         return str(unmet)
-    probes = tuple(Step(commands.reprobe(name, node), Outcome.PROBED, node) for node in nodes)
+    probes = tuple(
+        Step(history_commands.reprobe(name, node), Outcome.PROBED, node) for node in nodes
+    )
     if vm.maintenance:
         return Change(kind, probes, vm=name, node=vm.node or "")
-    begin = Step(commands.hold(name, name), Outcome.IN_MAINTENANCE)
-    end = Step(commands.release(name, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
+    begin = Step(resource_commands.hold(name, name), Outcome.IN_MAINTENANCE)
+    end = Step(resource_commands.release(name, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
     return Change(kind, (begin, *probes, end), vm=name, node=vm.node or "")

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Node, NodeKind
+from backends.model.commands import cib_commands, node_commands, power_commands
 from backends.operations.workflows.change.request import Request
 
 BEGIN_CLUSTER_MAINTENANCE = Step(
-    commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE
+    cib_commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE
 )
 END_CLUSTER_MAINTENANCE = Step(
-    commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE
+    cib_commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE
 )
 
 
 def switch_node_maintenance(request: Request) -> Change | str:
     node = request.require_node(request.name)
-    begin = Step(commands.set_node_maintenance(node.name), Outcome.IN_MAINTENANCE)
-    end = Step(commands.end_node_maintenance(node.name), Outcome.OUT_OF_MAINTENANCE)
+    begin = Step(node_commands.set_node_maintenance(node.name), Outcome.IN_MAINTENANCE)
+    end = Step(node_commands.end_node_maintenance(node.name), Outcome.OUT_OF_MAINTENANCE)
     steps = (begin, end) if request.kind is ChangeKind.NODE_MAINTENANCE else (end, begin)
     return _why_no_host(node) or _switch(request, node.name, *steps, is_on=node.maintenance)
 
@@ -33,7 +33,7 @@ def confirm_fencing(request: Request) -> Change | str:
     node = request.require_node(request.name)
     if not node.unclean:
         return f"{node.name} is not waiting to be fenced"
-    confirm = Step(commands.confirm_fencing(node.name), Outcome.FENCED)
+    confirm = Step(power_commands.confirm_fencing(node.name), Outcome.FENCED)
     return _why_no_host(node) or Change(request.kind, (confirm,), node=node.name)
 
 

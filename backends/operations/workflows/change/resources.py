@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster
+from backends.model.commands import edit_marks, resource_commands
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.text import all_of
@@ -33,8 +33,11 @@ def start_or_stop(request: Request) -> Change | str:
     starts_all = request.kind is ChangeKind.START and all(map(is_stopped_role, roles.values()))
     if isinstance(change, Change) and starts_all:
         # The members come first: if both have a role, crm_resource removes only the member's.
-        first = (Step(commands.delete_meta(name, ROLE), Outcome.STOPPED) for name in roles)
-        last = (Step(commands.set_meta(name, ROLE, roles[name]), Outcome.STOPPED) for name in roles)
+        first = (Step(resource_commands.delete_meta(name, ROLE), Outcome.STOPPED) for name in roles)
+        last = (
+            Step(resource_commands.set_meta(name, ROLE, roles[name]), Outcome.STOPPED)
+            for name in roles
+        )
         return replace(change, steps=(*first, *change.steps), undo=(*change.undo, *last))
     if isinstance(change, Change) and roles and request.kind is not ChangeKind.RESTART:
         change = replace(change, undo=())  # The members' roles would override the opposite.
@@ -56,7 +59,7 @@ def switch_maintenance(request: Request) -> Change | str:
     begins = request.kind is ChangeKind.MAINTENANCE
     opposed = [name for name, value in own.items() if begins and is_false(value)]
     change = _maintenance(request.kind, resource)
-    return _sparing_members(change, resource, commands.MAINTENANCE, own, opposed)
+    return _sparing_members(change, resource, resource_commands.MAINTENANCE, own, opposed)
 
 
 def switch_management(request: Request) -> Change | str:
@@ -99,22 +102,22 @@ def _sparing_members(
 
 def _as_patches(steps: Iterable[Step]) -> tuple[Step, ...]:
     """Avoid crm_resource, which would write to the members."""
-    return tuple(replace(step, command=commands.permanent(step.command)) for step in steps)
+    return tuple(replace(step, command=edit_marks.permanent(step.command)) for step in steps)
 
 
 def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Change | str:
     name, before = resource.id, resource.own_target_role
     if resource.maintenance or not resource.managed:
         return f"Pacemaker neither starts nor stops {name}: it is unmanaged, or in maintenance mode"
-    restore = commands.restore_meta(name, ROLE, before)
+    restore = resource_commands.restore_meta(name, ROLE, before)
     if kind is ChangeKind.START:
         if not is_stopped_role(before):
             return f"{name} has no target-role=Stopped of its own"
-        start = Step(commands.delete_meta(name, ROLE), Outcome.RUNNING)
+        start = Step(resource_commands.delete_meta(name, ROLE), Outcome.RUNNING)
         return Change(kind, (start,), (Step(restore, Outcome.STOPPED),), name)
     if is_stopped_role(before) or not any(are_active(cluster, resource)):
         return f"{name} is stopped"
-    stop = Step(commands.set_meta(name, ROLE, "Stopped"), Outcome.STOPPED)
+    stop = Step(resource_commands.set_meta(name, ROLE, "Stopped"), Outcome.STOPPED)
     again = Step(restore, Outcome.RUNNING)
     if kind is ChangeKind.RESTART:
         return Change(kind, (stop, again), vm=name)
@@ -123,29 +126,29 @@ def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Ch
 
 def _maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
     name, before = resource.id, resource.own_maintenance
-    restore = commands.restore_meta(name, commands.MAINTENANCE, before)
+    restore = resource_commands.restore_meta(name, resource_commands.MAINTENANCE, before)
     if kind is ChangeKind.MAINTENANCE:
         if resource.maintenance:
             return f"{name} is already in maintenance mode"
-        begin = Step(commands.set_maintenance(name), Outcome.IN_MAINTENANCE)
+        begin = Step(resource_commands.set_maintenance(name), Outcome.IN_MAINTENANCE)
         return Change(kind, (begin,), (Step(restore, Outcome.OUT_OF_MAINTENANCE),), name)
     if not resource.maintenance:
         return f"{name} is not in maintenance mode"
     if before is None:
         return f"{name} is in maintenance mode because of its group or the defaults: end it there"
-    end = Step(commands.restore_maintenance(name, None), Outcome.OUT_OF_MAINTENANCE)
+    end = Step(resource_commands.restore_maintenance(name, None), Outcome.OUT_OF_MAINTENANCE)
     return Change(kind, (end,), (Step(restore, Outcome.IN_MAINTENANCE),), name)
 
 
 def _management(kind: ChangeKind, resource: Resource) -> Change | str:
     name, before = resource.id, resource.own_managed
-    restore = commands.restore_meta(name, MANAGED, before)
+    restore = resource_commands.restore_meta(name, MANAGED, before)
     if kind is ChangeKind.UNMANAGE:
         if is_false(before):
             return f"{name} is already unmanaged"
-        begin = Step(commands.set_meta(name, MANAGED, "false"), Outcome.UNMANAGED)
+        begin = Step(resource_commands.set_meta(name, MANAGED, "false"), Outcome.UNMANAGED)
         return Change(kind, (begin,), (Step(restore, Outcome.MANAGED),), name)
     if not is_false(before):
         return f"{name} has no is-managed=false of its own"
-    end = Step(commands.delete_meta(name, MANAGED), Outcome.MANAGED)
+    end = Step(resource_commands.delete_meta(name, MANAGED), Outcome.MANAGED)
     return Change(kind, (end,), (Step(restore, Outcome.UNMANAGED),), name)

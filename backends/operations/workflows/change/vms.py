@@ -5,10 +5,10 @@ from __future__ import annotations
 from backends.analysis.health.causes import Errors, why_down
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.states import standing_text, state_text
-from backends.model import commands
 from backends.model.change import Change, Outcome, Step
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.commands import MAINTENANCE, restore_meta
+from backends.model.commands import edit_marks, guest_commands, resource_commands
+from backends.model.commands.resource_commands import MAINTENANCE, restore_meta
 from backends.model.replace import replace
 from backends.operations.workflows.change import resources
 from backends.operations.workflows.change.proofs import is_meant_to_stop, is_stopped_role
@@ -30,10 +30,13 @@ def start(request: Request) -> Change | str:
         return why_start_is_futile(cluster, vm, {})
     if reason := why_unmanaged(vm):
         return reason
-    group, command = cluster.resource(vm.group or ""), commands.set_meta(vm.id, ROLE, "Started")
+    group, command = (
+        cluster.resource(vm.group or ""),
+        resource_commands.set_meta(vm.id, ROLE, "Started"),
+    )
     if vm.own_target_role is not None:
         if group is None or not is_stopped_role(group.own_target_role):
-            command = commands.delete_meta(vm.id, ROLE)
+            command = resource_commands.delete_meta(vm.id, ROLE)
         elif sum(each.group == group.id for each in cluster.vms) == 1:
             return resources.start_or_stop(replace(request, name=group.id))
     undo = Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.STOPPED)
@@ -60,8 +63,8 @@ def restart(request: Request) -> Change | str:
     vm = request.vm
     stop, start = stop_step(vm), start_step(vm)
     return _why_not_stoppable(request) or request.change_vm(
-        replace(stop, command=commands.for_now(stop.command, vm.id)),
-        replace(start, command=commands.permanent(start.command)),
+        replace(stop, command=edit_marks.for_now(stop.command, vm.id)),
+        replace(start, command=edit_marks.permanent(start.command)),
     )
 
 
@@ -70,7 +73,7 @@ def power_off(request: Request) -> Change | str:
     again."""
     vm = request.vm
     begin = Step(stop_step(vm).command, Outcome.STOPPING)
-    cut = Step(commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
+    cut = Step(guest_commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
     if reason := _why_not_stoppable(request, _UP | {VMState.STOPPING}):
         return reason
     if is_meant_to_stop(vm):
@@ -84,8 +87,10 @@ def begin_maintenance(request: Request) -> Change | str:
         return f"its maintenance attribute is set in several places or under a rule: {ids}"
     if vm.maintenance:
         return f"{vm.id} is already in maintenance mode"
-    undo = Step(commands.restore_maintenance(vm.id, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
-    begin = Step(commands.set_maintenance(vm.id), Outcome.IN_MAINTENANCE)
+    undo = Step(
+        resource_commands.restore_maintenance(vm.id, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE
+    )
+    begin = Step(resource_commands.set_maintenance(vm.id), Outcome.IN_MAINTENANCE)
     return request.change_vm(begin, undo=undo)
 
 
@@ -95,7 +100,7 @@ def end_maintenance(request: Request) -> Change | str:
         return f"{vm.id} is not in maintenance mode"
     if vm.own_maintenance is None:
         return f"{vm.id} is in maintenance mode because of its group or the defaults: end it there"
-    end = Step(commands.restore_maintenance(vm.id, None), Outcome.OUT_OF_MAINTENANCE)
+    end = Step(resource_commands.restore_maintenance(vm.id, None), Outcome.OUT_OF_MAINTENANCE)
     undo = Step(restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), Outcome.IN_MAINTENANCE)
     return request.change_vm(end, undo=undo)
 
@@ -104,7 +109,7 @@ def unmanage(request: Request) -> Change | str:
     vm = request.vm
     if not vm.managed:
         return f"{vm.id} is already unmanaged"
-    begin = Step(commands.set_meta(vm.id, MANAGED, "false"), Outcome.UNMANAGED)
+    begin = Step(resource_commands.set_meta(vm.id, MANAGED, "false"), Outcome.UNMANAGED)
     undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.MANAGED)
     return request.change_vm(begin, undo=undo)
 
@@ -116,11 +121,13 @@ def manage(request: Request) -> Change | str:
     if vm.own_managed is None:
         return f"{vm.id} has no is-managed=false of its own"
     undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.UNMANAGED)
-    return request.change_vm(Step(commands.delete_meta(vm.id, MANAGED), Outcome.MANAGED), undo=undo)
+    return request.change_vm(
+        Step(resource_commands.delete_meta(vm.id, MANAGED), Outcome.MANAGED), undo=undo
+    )
 
 
 def stop_step(vm: VM) -> Step:
-    return Step(commands.set_meta(vm.id, ROLE, "Stopped"), Outcome.STOPPED)
+    return Step(resource_commands.set_meta(vm.id, ROLE, "Stopped"), Outcome.STOPPED)
 
 
 def start_step(vm: VM) -> Step:

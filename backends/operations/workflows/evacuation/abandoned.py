@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from functools import partial
 
 from backends.analysis.constraints import clearing_own
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import edit_marks
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.record import Record
@@ -57,7 +57,7 @@ def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command,
         vm = cluster.vm(record.resource)
         if vm is not None and record.prefers:
             edits += clearing_own(vm, record.prefers, ())
-    return commands.together(_PURPOSE, edits)
+    return edit_marks.together(_PURPOSE, edits)
 
 
 async def revert_left_behind(run: Run, node: str) -> str | None:

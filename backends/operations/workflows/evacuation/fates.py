@@ -24,8 +24,8 @@ from backends.analysis.stops import (
     stops_guest,
     why_migration_fails,
 )
-from backends.model import commands as build_commands
 from backends.model.cluster import VM, CibVersion, Cluster
+from backends.model.commands import constraint_commands, history_commands, node_commands
 from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
@@ -195,7 +195,7 @@ class EvacuationPlan(Struct, frozen=True):
     def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
         """The exact commands. If guests would be stopped and `allow_reboot` is not set, an
         evacuation VM by VM leaves out the standby."""
-        standby = build_commands.standby(self.node, on=True)
+        standby = node_commands.standby(self.node, on=True)
         if way is EvacuationWay.STANDBY:
             if self.forbidding_standby(way):
                 return ()
@@ -204,8 +204,8 @@ class EvacuationPlan(Struct, frozen=True):
         ends = (allow_reboot or not self.interrupted(way)) and not self.forbidding_standby(way)
         rest = [leaving for leaving in self.vms if leaving.target is None]
         end = (*_forgets(rest, way), standby) if ends else ()
-        pin = [build_commands.pin(self.pins)] if self.pins else []
-        unpin = build_commands.unpin(self.pins)
+        pin = [constraint_commands.pin(self.pins)] if self.pins else []
+        unpin = constraint_commands.unpin(self.pins)
         return (*self.protections, *pin, *self._there(), *end, *back, *unpin)
 
     def _there(self) -> Iterator[Command]:
@@ -215,14 +215,14 @@ class EvacuationPlan(Struct, frozen=True):
         alone = [leaving.vm for leaving in self.vms if leaving.alone]
         for wave in batches(trips, alone, self.at_once):
             yield from _forgets([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
-            yield build_commands.moves({vm: live[vm].target or "" for vm in wave})
+            yield constraint_commands.moves({vm: live[vm].target or "" for vm in wave})
 
 
 def _forgets(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:
     for each in leaving:
         target = each.goes_to(way)
         if target in each.stayed_on and each.fate(way) is Outcome.LIVE:
-            yield build_commands.clear_node_history(each.vm, target or "")
+            yield history_commands.clear_node_history(each.vm, target or "")
 
 
 def on_node(cluster: Cluster, node: str) -> tuple[VM, ...]:

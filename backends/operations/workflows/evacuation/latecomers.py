@@ -9,8 +9,8 @@ from __future__ import annotations
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind
 from backends.operations.checks.bystanders import warn_of_stopped_storage
@@ -34,7 +34,7 @@ async def find_latecomers(run: Run, intent: EvacuationIntent) -> list[Evacuee]:
     moves = {vm.id: targets[vm.id] for vm in vms if vm.id in targets}
     if not moves:
         return []
-    effects = await predict_side_effects(run.backend, [commands.moves(moves)])
+    effects = await predict_side_effects(run.backend, [constraint_commands.moves(moves)])
     if any(each.target == intent.node and run.cluster.vm(each.resource) for each in effects):
         return []  # Without stickiness, each VM that leaves would pull the next one here.
     return [Evacuee(vm.id, moves[vm.id], False, calls(vm)) for vm in vms if vm.id in moves]
@@ -58,4 +58,4 @@ def _list_unforeseen(run: Run, intent: EvacuationIntent) -> list[VM]:
 
 
 async def _predict_standby(run: Run, node: str) -> tuple[Action, ...]:
-    return await predict_side_effects(run.backend, [commands.standby(node, on=True)])
+    return await predict_side_effects(run.backend, [node_commands.standby(node, on=True)])

@@ -14,8 +14,8 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.format import Note
 from backends.journal.intents import EvacuationIntent
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import constraint_commands
 from backends.model.errors import Refused
 from backends.model.plan import Action, Command
 from backends.model.text import some_of
@@ -49,7 +49,7 @@ async def plan_pins(
         pins = {vm.id: vm.nodes[0] for vm in vms}
         if not pins:
             return {}, moves.actions
-        actions = await MovePlanner(backend, [commands.pin(pins)]).predict(moves.targets)
+        actions = await MovePlanner(backend, [constraint_commands.pin(pins)]).predict(moves.targets)
         displaced = list_displaced(cluster, node, actions)
         if displaced <= names and displaced.isdisjoint(pins):
             break
@@ -89,7 +89,7 @@ async def set_pins(run: Run, node: str, pins: Pins) -> None:
 
     def list_edits(cluster: Cluster) -> list[Command]:
         due = list_due(cluster)
-        return [commands.pin(due)] if due else []
+        return [constraint_commands.pin(due)] if due else []
 
     async def write_journal() -> None:
         run.entry.note(_PINNED, "pinning VMs", places=tuple(list_due(run.cluster).items()))

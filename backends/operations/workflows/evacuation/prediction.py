@@ -18,9 +18,9 @@ from backends.doctor.advice import (
     in_words,
     why_data_is_lost,
 )
-from backends.model import commands
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
+from backends.model.commands import constraint_commands, edit_marks, node_commands
 from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.overview import NO_EDITS, PlanEdits
@@ -85,7 +85,7 @@ async def plan_evacuation(
     before = cluster
     if protect:
         cluster = with_on_fail_block(cluster, [vm.id for vm in on_node(cluster, node)])
-    standby = await predict_side_effects(backend, [commands.standby(node, on=True)])
+    standby = await predict_side_effects(backend, [node_commands.standby(node, on=True)])
     report = report or doctor.Report(())
     planner = MovePlanner(backend)
     goal = EmptyNode(planner, cluster, node, standby, report, edits)
@@ -137,11 +137,11 @@ async def _predict_end(
     backend: Backend, node: str, targets: Targets, pins: Pins, moves: Sequence[Action]
 ) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
     """Return what follows the moves: at the standby, and at the removal of the constraints."""
-    steps = [commands.pin(pins)] if pins else []
-    steps += [commands.moves(targets), commands.standby(node, on=True)]
+    steps = [constraint_commands.pin(pins)] if pins else []
+    steps += [constraint_commands.moves(targets), node_commands.standby(node, on=True)]
     in_standby = await predict_side_effects(backend, steps)
     clears = (clear_command(require_vm(backend.cluster, vm), to) for vm, to in targets.items())
-    steps += commands.together("clear", (*clears, *commands.unpin(pins)))
+    steps += edit_marks.together("clear", (*clears, *constraint_commands.unpin(pins)))
     cleared = await predict_side_effects(backend, steps)
     return _list_new(in_standby, moves), _list_new(cleared, in_standby)
 
@@ -173,7 +173,7 @@ async def _leave_behind(
         return f"its move would take {all_of(along)} along" if along else None
 
     targets = {move.vm: move.node for move in plan.moves if move.vm not in staying}
-    planner = MovePlanner(backend, [commands.pin(plan.pins)] if plan.pins else [])
+    planner = MovePlanner(backend, [constraint_commands.pin(plan.pins)] if plan.pins else [])
     accepted = await planner.plan(FixedTargets(targets, why_not))
     reasons = {**staying, **accepted.rejected}
     vms = tuple(

@@ -12,9 +12,9 @@ from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
 from backends.analysis.overview import describe_shortages
 from backends.journal.intents import EvacuationIntent
-from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
+from backends.model.commands import node_commands
 from backends.model.errors import Refused
 from backends.model.keys import own_key
 from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
@@ -135,7 +135,10 @@ def _draft(
     allow_reboot: bool,
 ) -> Proposal[EvacuationPlan]:
     cluster, node = context.backend.cluster, plan.node
-    sent, standby = plan.commands(way, allow_reboot=allow_reboot), commands.standby(node, on=True)
+    sent, standby = (
+        plan.commands(way, allow_reboot=allow_reboot),
+        node_commands.standby(node, on=True),
+    )
     is_whole = standby in sent
     stopped = plan.interrupted(way) if is_whole else ()
     targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}

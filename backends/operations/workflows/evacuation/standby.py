@@ -21,8 +21,8 @@ from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import standing_text, state_text
 from backends.journal.format import Closed, End, Note
 from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
+from backends.model.commands import node_commands
 from backends.model.errors import GuestBusy, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.record import Record
@@ -66,7 +66,7 @@ async def to_standby(
             return []
         check()
         before = cluster
-        return [commands.standby(intent.node, on=True)]
+        return [node_commands.standby(intent.node, on=True)]
 
     while True:
         try:

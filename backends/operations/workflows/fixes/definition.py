@@ -15,8 +15,8 @@ from backends.domain.model import Domain
 from backends.domain.origins import Evidence, Origin, find_origins
 from backends.domain.parser import parse_domain
 from backends.domain.update import update_definition
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
+from backends.model.commands import definition_commands
 from backends.model.errors import Refused
 from backends.model.findings import Probe
 from backends.model.plan import Command
@@ -78,7 +78,9 @@ async def plan_update(
 
     outdated = _find_outdated(files, guest, home, path)
     steps = [
-        commands.replace_definition(path, old, new, node, gains_secrets=_gains_secrets(old, new))
+        definition_commands.replace_definition(
+            path, old, new, node, gains_secrets=_gains_secrets(old, new)
+        )
         for node, (old, new) in outdated.items()
     ]
     diff: list[str] = []
@@ -88,8 +90,8 @@ async def plan_update(
     # For a transient domain, both dumps describe the guest. In libvirt's own folder, a define would
     # rewrite the file once more, and only on this node.
     defined = _update_inactive(guest, inactive, files[home].kept)
-    if defined != inactive and posixpath.dirname(path) != commands.LIBVIRT_FOLDER:
-        steps.insert(0, commands.define_xml(name, home, defined))
+    if defined != inactive and posixpath.dirname(path) != definition_commands.LIBVIRT_FOLDER:
+        steps.insert(0, definition_commands.define_xml(name, home, defined))
         diff += _diff(inactive, defined, f"libvirt's definition on {home}")
     remarks = dict(_describe_kept(files, vm, path))
     return DefinitionUpdate(

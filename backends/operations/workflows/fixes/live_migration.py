@@ -18,8 +18,8 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import FitIntent
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.commands import constraint_commands, edit_marks
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Code, Report
 from backends.model.plan import Action, ActionKind, Command
@@ -94,7 +94,7 @@ async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -
     backend = context.backend
     vm, cib = _require_at_rest(backend.cluster, name), await backend.configuration()
     fitting = await plan_fitting(backend, cib, vm)
-    edits = commands.together("fit", (*fitting.settings, *fitting.constraints))
+    edits = edit_marks.together("fit", (*fitting.settings, *fitting.constraints))
     targets = fitting.context.targets(name)
     obstacle = fitting.obstacle or await _ask_scheduler(backend, vm, edits, targets)
     path = fitting.context.configuration.resources[name].config or ""
@@ -166,7 +166,7 @@ def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
         edits=edits,
         before=list_settings(cib, vm.id),
         after=list_settings(changed, vm.id),
-        undo=commands.together("fit", list_reversals(cib, changed, vm.id)),
+        undo=edit_marks.together("fit", list_reversals(cib, changed, vm.id)),
     )
 
 
@@ -177,7 +177,7 @@ async def _ask_scheduler(
     able = [node.name for node in backend.cluster.nodes if node.can_host and node.name in targets]
     obstacle = None
     for node in able[:_MOST_TARGETS]:
-        for action in await backend.simulate([*edits, commands.move(vm.id, node)]):
+        for action in await backend.simulate([*edits, constraint_commands.move(vm.id, node)]):
             if (action.resource, action.kind) == (vm.id, ActionKind.MIGRATE):
                 return None
             if (action.resource, action.kind) == (vm.id, ActionKind.MOVE):

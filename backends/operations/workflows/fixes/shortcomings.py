@@ -18,8 +18,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.examine import examine_vm
 from backends.doctor.resources import Resource, parse_configuration
 from backends.doctor.text import first_fix_lines, group_findings
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, Report, State, Topic
 from backends.model.impact import Effect, Start
 from backends.model.plan import Command
@@ -59,7 +59,11 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
     configuration = await run_in_thread(parse_configuration, cib, backend.agents)
     own = configuration.resources[vm.id]
     peers = [r for r in list_peers(backend.cluster, configuration, vm.id) if like in (None, r.id)]
-    allow = [commands.set_meta(vm.id, ALLOW_MIGRATE, "true")] if own.allow_migrate is False else []
+    allow = (
+        [resource_commands.set_meta(vm.id, ALLOW_MIGRATE, "true")]
+        if own.allow_migrate is False
+        else []
+    )
     timeouts = _harmless(_missing_timeouts(own, peers))
     context, report = await examine(*allow, *timeouts)
 
@@ -86,7 +90,7 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
     )
     planned = {*settings, *constraints}
     if obstacle and (allow or context.new_vm):
-        planned.add(commands.set_meta(vm.id, ALLOW_MIGRATE, "false"))
+        planned.add(resource_commands.set_meta(vm.id, ALLOW_MIGRATE, "false"))
     left = [
         each
         for each in report.affecting(vm.id)

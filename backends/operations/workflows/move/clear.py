@@ -17,9 +17,9 @@ from backends.backend import Backend
 from backends.doctor.advice import why_bans_protect
 from backends.journal.intents import ClearIntent
 from backends.journal.store import constraint_times
-from backends.model import commands
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.commands import edit_marks, resource_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
@@ -168,7 +168,9 @@ async def _choose_edits(
     """Return the edits and their predicted actions. The edits include constraints that the same
     operations left on other VMs, if removing those causes no further action."""
     restores = (
-        commands.permanent(commands.restore_meta(record.resource, each.name, each.before))
+        edit_marks.permanent(
+            resource_commands.restore_meta(record.resource, each.name, each.before)
+        )
         for record in abandoned
         for each in record.settings
         if each.cause == record.resource

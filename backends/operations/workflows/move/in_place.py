@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from backends.analysis.moves.outcome import is_preferred_on
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
+from backends.model.commands import constraint_commands, edit_marks
 from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -62,8 +62,10 @@ def _prefer(cluster: Cluster, vm: VM, node: str) -> list[Command]:
             what = f"{each.id} contradicts a preference of {vm.id} for {node}"
             raise Refused(what, fix=f"`vmferry clear {vm.id}` removes it")
     preference = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
-    command = replace(commands.add_constraint(preference), purpose=f"keep {vm.id} on {node}")
-    return [commands.permanent(command)]
+    command = replace(
+        constraint_commands.add_constraint(preference), purpose=f"keep {vm.id} on {node}"
+    )
+    return [edit_marks.permanent(command)]
 
 
 def _protect(vm: VM) -> Sequence[Command]:

@@ -13,8 +13,8 @@ from msgspec import Struct
 from backends.analysis.moves.placement import sort_largest_first
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import constraint_commands
 from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.text import all_of
 from backends.operations.checks.side_effects import predict_side_effects
@@ -121,7 +121,7 @@ class MovePlanner:
             return ()
         key = frozenset(targets.items())
         if key not in self._actions:
-            sent = (*self._first, commands.moves(targets))
+            sent = (*self._first, constraint_commands.moves(targets))
             self._actions[key] = await predict_side_effects(self.backend, sent)
         return self._actions[key]
 

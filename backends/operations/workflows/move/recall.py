@@ -16,9 +16,9 @@ from backends.analysis.moves.outcome import is_preferred_on, why_closed
 from backends.analysis.op_history import operation_key
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
+from backends.model.commands import resource_commands
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command
 from backends.operations.checks.hold_release import (
@@ -95,7 +95,7 @@ async def hold_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
     """Keep these moves from beginning. Afterwards the state shows those that were faster.
     `run`: with their entries. Raises what `Run.during_copy` raises."""
     why = ", so that its migration does not begin"
-    holds = [commands.hold(each.vm, each.vm, why) for each in moves]
+    holds = [resource_commands.hold(each.vm, each.vm, why) for each in moves]
     await run.during_copy(lambda _: holds, Stage.GUARDING)
     await asyncio.sleep(run.backend.limit_s(RECORDED_WITHIN_S))
     await run.backend.refresh()
@@ -149,7 +149,7 @@ def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterat
     """Yield each VM for which a recall was cut short, with what the operator has to know."""
     for move in moves:
         vm = cluster.vm(move.vm)
-        if vm is not None and vm.own_maintenance == commands.HELD:
+        if vm is not None and vm.own_maintenance == resource_commands.HELD:
             yield vm.id, f"{vm.id} stays in maintenance mode until `vmferry abort {vm.id}`"
         elif vm is not None and _is_waiting(vm, move) and not has_begun(cluster, move):
             yield vm.id, f"the move of {vm.id} was not called off, so Pacemaker will still make it"

@@ -13,8 +13,8 @@ from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
-from backends.model import commands
 from backends.model.cluster import VM
+from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -75,9 +75,9 @@ async def send_moves(
         await run.require_permission([command for each in needed for command in each])
         await _require_idle_companions(run.backend, verdicts)
         check = partial(_require_no_worse, run.backend, plans)
-        edits = [commands.moves(targets, keep=permanent)]
+        edits = [constraint_commands.moves(targets, keep=permanent)]
         if turns:
-            edits.append(commands.take_turns(turns))
+            edits.append(constraint_commands.take_turns(turns))
             check = partial(_require_independent, run.backend, plans)
         await run.change(lambda _: edits, Stage.MOVING, check=check)
     except VmferryError as error:
@@ -98,8 +98,8 @@ async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]
 
 
 def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
-    history = [commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
-    return (*history, commands.move(vm.id, node), clear_command(vm, node))
+    history = [history_commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
+    return (*history, constraint_commands.move(vm.id, node), clear_command(vm, node))
 
 
 async def plan_together(
@@ -111,7 +111,7 @@ async def plan_together(
     vms = [*filter(None, map(cluster.vm, places))]
     if len(vms) < len(places) or any(refusal(cluster, (vm.id,), places[vm.id]) for vm in vms):
         return None
-    steps = [[commands.moves(places)]]
+    steps = [[constraint_commands.moves(places)]]
     if not keep:
         steps.append([clear_command(vm, places[vm.id]) for vm in vms])
     fence_devices = {each.id for each in cluster.resources if each.is_fence_device}
@@ -153,7 +153,7 @@ async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
     """
     places = {vm: plan.node for plan in plans for vm in plan.vms}
     said = {action.what for plan in plans for action in plan.verdict.actions}
-    predicted = await predict_side_effects(backend, [commands.moves(places)])
+    predicted = await predict_side_effects(backend, [constraint_commands.moves(places)])
     live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
     arrive = all(live.get(vm) == node for vm, node in places.items())
     return arrive and all(a.resource in places or a.what in said for a in predicted)

@@ -5,8 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from backends.analysis.hosts import why_no_libvirt
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.commands import (
+    cib_commands,
+    constraint_commands,
+    edit_marks,
+    node_commands,
+    resource_commands,
+)
 from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -96,8 +102,8 @@ def stop_vms(
     edits = (
         *_renew_marks(cluster, stamp),
         *_mark(cluster, stamp, (*vms, *services)),
-        *(commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
-        *(commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
+        *(resource_commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
+        *(constraint_commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
     )
     if not vms:
         return _join("renew the marks of the shutdown", edits)
@@ -109,7 +115,7 @@ def stop_services(
 ) -> Write:
     due = [*_list_due_services(cluster)]
     marks = _mark(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
-    stops = (commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
+    stops = (resource_commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
     return _join("stop storage and all other resources", (*marks, *stops))
 
 
@@ -135,11 +141,11 @@ def mark_nodes(
             guests = tuple(dict.fromkeys((*earlier.guests, *each.guests)))
             mark = replace(mark, units=units, guests=guests)
         if mark != earlier and each.node not in cluster.shutdown.unreadable:
-            due.append(commands.mark_for_shutdown(mark))
+            due.append(node_commands.mark_for_shutdown(mark))
     is_missed = any(n.state in LOST and n.kind is NodeKind.MEMBER for n in cluster.nodes)
     if due and is_missed and cluster.quorum and cluster.version:
         # That node may boot first, and count up the epoch of its old CIB until it would win.
-        due.append(commands.set_admin_epoch(cluster.version.admin_epoch + 1))
+        due.append(cib_commands.set_admin_epoch(cluster.version.admin_epoch + 1))
     return due
 
 
@@ -172,8 +178,8 @@ def _list_absent(cluster: Cluster) -> tuple[str, ...]:
 def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
     """Renew the marks of stopped resources, and remove those that no longer apply."""
     for name in list_stopped_on_purpose(cluster):
-        yield commands.delete_meta(name, SHUTDOWN)
-        yield commands.end_start_preference(name)
+        yield resource_commands.delete_meta(name, SHUTDOWN)
+        yield constraint_commands.end_start_preference(name)
     for mark in list_disabled(cluster).values():
         waits_for_operator = not mark.stamp.starts_by_itself and not mark.stamp.is_resumed
         if not (stamp.starts_by_itself and waits_for_operator):
@@ -183,9 +189,9 @@ def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
 def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Command]:
     if mark.stamp == stamp:
         return
-    yield commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
+    yield resource_commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
     if not mark.is_numbered and mark.resource in list_disabled(cluster):
-        yield commands.set_meta(mark.resource, ROLE, STOPPED_BY_SHUTDOWN)
+        yield resource_commands.set_meta(mark.resource, ROLE, STOPPED_BY_SHUTDOWN)
 
 
 def _mark(cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]) -> Iterator[Command]:
@@ -205,7 +211,7 @@ def _mark(cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]) -> I
             promoted = tuple(node for name, node in promotions if name == each.id)
             mark = replace(mark, nodes=tuple(dict(each.roles)), promoted=promoted)
         if mark != marks.get(each.id):
-            yield commands.set_meta(each.id, SHUTDOWN, mark.text)
+            yield resource_commands.set_meta(each.id, SHUTDOWN, mark.text)
 
 
 def list_disabled(cluster: Cluster) -> dict[str, ResourceMark]:
@@ -264,10 +270,10 @@ def start_vms(names: Collection[str], cluster: Cluster) -> Write:
 
 def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
     for mark in filter(None, map(list_disabled(cluster).get, names)):
-        yield commands.restore_meta(mark.resource, ROLE, mark.role)
+        yield resource_commands.restore_meta(mark.resource, ROLE, mark.role)
         service = cluster.resource(mark.resource)
         if mark.nodes and not (service and is_cloned(cluster, service)):
-            yield commands.prefer_for_start(mark.resource, mark.nodes[0])
+            yield constraint_commands.prefer_for_start(mark.resource, mark.nodes[0])
 
 
 def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
@@ -276,11 +282,11 @@ def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
     disabled = list_disabled(cluster)
     edits = (
         *_enable(cluster, (m.resource for m in marks if not m.nodes and m.resource in disabled)),
-        *(commands.delete_meta(each.resource, SHUTDOWN) for each in marks),
-        *(commands.end_start_preference(each.resource) for each in marks),
+        *(resource_commands.delete_meta(each.resource, SHUTDOWN) for each in marks),
+        *(constraint_commands.end_start_preference(each.resource) for each in marks),
     )
     return _join("remove the marks of the shutdown", edits)
 
 
 def _join(purpose: str, edits: Iterable[Command]) -> Write:
-    return commands.together(purpose, (replace(each, purpose=purpose) for each in edits))
+    return edit_marks.together(purpose, (replace(each, purpose=purpose) for each in edits))

@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import Cluster, NodeKind
+from backends.model.commands import power_commands
 from backends.model.errors import CommandFailed, TimedOut, Unreachable, VmferryError, join_errors
 from backends.model.plan import Command
 from backends.model.shutdown import NodeMark
@@ -39,11 +39,11 @@ def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
     members = list_members(cluster)
     marks = [each for each in nodes if each.node in members and each.was_enabled]
     if {*members} <= {each.node for each in nodes}:
-        return [commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
+        return [power_commands.systemctl(each.node, "disable", "pacemaker") for each in marks]
     # The missing node may start Pacemaker at boot. With these votes, it would fence a late node.
     # Each unit has its own command, because systemctl disables none if it fails for one.
     return [
-        commands.systemctl(each.node, "disable", unit)
+        power_commands.systemctl(each.node, "disable", unit)
         for each in marks
         for unit in _list_enabled(each)
     ]
@@ -52,8 +52,8 @@ def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
     members = [each for each in nodes if each.node in list_members(cluster)]
     return [
-        [commands.systemctl(each.node, "stop", "pacemaker") for each in members],
-        [commands.systemctl(each.node, "stop", *_list_corosync(each)) for each in members],
+        [power_commands.systemctl(each.node, "stop", "pacemaker") for each in members],
+        [power_commands.systemctl(each.node, "stop", *_list_corosync(each)) for each in members],
     ]
 
 
@@ -62,19 +62,19 @@ def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
     nodes = [marks.get(name, NodeMark(name)) for name in names]
     remote = (e.node for e in nodes if "pacemaker_remote" in dict(e.units))
     return [
-        [commands.systemctl(name, "start", "pacemaker_remote") for name in remote],
+        [power_commands.systemctl(name, "start", "pacemaker_remote") for name in remote],
         [
-            commands.systemctl(e.node, "start", *_list_corosync(e))
+            power_commands.systemctl(e.node, "start", *_list_corosync(e))
             for e in nodes
             if e.node in members
         ],
-        [commands.systemctl(name, "start", "pacemaker") for name in names if name in members],
+        [power_commands.systemctl(name, "start", "pacemaker") for name in names if name in members],
     ]
 
 
 def plan_enabling(cluster: Cluster, names: Collection[str]) -> Round:
     marks = (each for each in cluster.shutdown.nodes if each.node in names and each.was_enabled)
-    return [commands.systemctl(each.node, "enable", *_list_enabled(each)) for each in marks]
+    return [power_commands.systemctl(each.node, "enable", *_list_enabled(each)) for each in marks]
 
 
 def _list_enabled(mark: NodeMark) -> list[str]:
@@ -140,7 +140,7 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
     async def send() -> None:
         nonlocal is_accepted
         with suppress(Unreachable, TimedOut):  # the connection may end with the node
-            await run.on_node(commands.power_off_node(node, words), Stage.CHANGING)
+            await run.on_node(power_commands.power_off_node(node, words), Stage.CHANGING)
             is_accepted = True
 
     async def find_missing() -> list[str]:

@@ -8,10 +8,10 @@ from types import MappingProxyType
 
 from backends.analysis.states import node_state_text
 from backends.backend import Backend
-from backends.model import commands
 from backends.model import findings as doctor
 from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, NodeKind
+from backends.model.commands import node_commands
 from backends.model.errors import BadConfiguration, Refused, Unknown
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, PlanEdits, Row
@@ -147,7 +147,7 @@ async def plan_rolling_reboot(
             (each.vm, each.target) for turn in turns for each in turn.evacuation.vms if each.target
         ),
     )
-    marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
+    marks = tuple(node_commands.mark_for_reboot(node, mark) for node in reboot.nodes)
     warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
     warnings |= dict.fromkeys(list_lost_redundancy(found.report))
     return RollingRebootPlan(

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Sequence
 from backends.backend import Backend
 from backends.journal.intents import ChangeIntent
 from backends.journal.store import Journal, JournalEntry
-from backends.model import commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
+from backends.model.commands import node_commands, power_commands
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.update import start_update
@@ -85,14 +85,14 @@ def shut_down_there(cluster: Cluster, entry: JournalEntry, node: str) -> tuple[s
 def marks_missing(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
     """Tell everybody which of these nodes are going to be rebooted."""
     unmarked = [node for node in nodes if require_node(cluster, node).rolling_reboot is None]
-    return tuple(commands.mark_for_reboot(node, mark) for node in unmarked)
+    return tuple(node_commands.mark_for_reboot(node, mark) for node in unmarked)
 
 
 def unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
     """Remove the marks that are left."""
     mark = reboot_of(entry).mark
     marked = [node.name for node in cluster.nodes if node.rolling_reboot == mark]
-    return tuple(map(commands.unmark_for_reboot, marked))
+    return tuple(map(node_commands.unmark_for_reboot, marked))
 
 
 async def commands_to_end(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
@@ -158,7 +158,7 @@ async def plan_rest(
         if updates:
             rest.insert(0, start_update(node, reboot.update, name_current_log(entry, node)))
         turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
-    due = left if commands.reboot(node, reboot.command) in turn.commands else left[1:]
+    due = left if power_commands.reboot(node, reboot.command) in turn.commands else left[1:]
     is_next = (node in due or updates) and is_emptied(cluster, entry, node)
     unchecked = (await ask_shutdown(backend, node)).unchecked if is_next else ()
     return RollingRebootPlan(
@@ -184,11 +184,11 @@ async def _rest_of_turn(
     if reboot.command:
         cluster = rebooted(cluster, node)
         if not done:
-            yield commands.reboot(node, reboot.command)
+            yield power_commands.reboot(node, reboot.command)
     for command in () if notes(entry, Mark.REBOOTED, node) else reboot.starts_on(node):
         yield command
     if require_node(cluster, node).standby:
-        yield commands.delete_standby(node)
+        yield node_commands.delete_standby(node)
     ended = {
         vm: undo_of_shutdown(journal, cluster, vm) for vm in shut_down_there(cluster, entry, node)
     }

@@ -21,8 +21,8 @@ from backends.analysis.moves.queue import Move
 from backends.doctor.advice import adjust_verdict
 from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
-from backends.model import commands
 from backends.model.change import Change, ChangeKind
+from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.consent import MigrationTerms
 from backends.model.errors import (
     Refused,
@@ -301,7 +301,7 @@ class _Round:
         if self._pauses(node, Pause.AFTER):
             return Pause.AFTER
         await self._return_to_service(node)
-        await _unmark(self._run, commands.unmark_for_reboot(node))
+        await _unmark(self._run, node_commands.unmark_for_reboot(node))
         self._note(Mark.DONE, node)
         return None
 
@@ -348,8 +348,8 @@ class _Round:
         targets = {move.vm: move.node for move in plan.moves}
         leaving = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY))}
         self._say_step(f"evacuating {node}", TurnStep(node, leaving))
-        moves = [commands.moves(targets)] if targets else []
-        async with self._supervise([*moves, commands.standby(node, on=True)]) as run:
+        moves = [constraint_commands.moves(targets)] if targets else []
+        async with self._supervise([*moves, node_commands.standby(node, on=True)]) as run:
             expected = await derive_safeguards(backend, run.terms, run.forecasts)
             evacuation = Evacuation(
                 run,
@@ -402,7 +402,7 @@ class _Round:
         if before == backend.own_boot_id():
             self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node), is_note=True)
         self._note(Mark.REBOOTING, node, before, boot_id=before)
-        command = commands.reboot(node, self._reboot.command)
+        command = power_commands.reboot(node, self._reboot.command)
         # The connection ends with the node. The boot id will say whether it was rebooted.
         with suppress(Unreachable, TimedOut):
             await self._run.on_node(command, Stage.MOVING)
@@ -414,7 +414,7 @@ class _Round:
         returning = away_from(backend.cluster, homes(self._entry, node))
         self._say_step(f"returning {node} to service", TurnStep(node, returning))
         if require_node(backend.cluster, node).standby:
-            async with self._supervise([commands.delete_standby(node)]) as run:
+            async with self._supervise([node_commands.delete_standby(node)]) as run:
                 await end_standby(run, node, confirmed=restarted)
         await self._wait_for_libvirt(node)
         for note in notes(self._entry, Mark.PROMOTED, node):
@@ -429,7 +429,7 @@ class _Round:
 
     async def _move(self, moves: Sequence[Move]) -> None:
         targets = {move.vm: move.node for move in moves}
-        async with self._supervise([commands.moves(targets)]) as run:
+        async with self._supervise([constraint_commands.moves(targets)]) as run:
             queue = MoveQueue(self._backend, moves, within(run))
             self._on_queue(queue)
             await queue.run(self._report)

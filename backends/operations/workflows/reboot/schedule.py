@@ -17,10 +17,10 @@ from backends.analysis.op_history import failed_migration
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import node_state_text
-from backends.model import commands as build_commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
 from backends.model.cluster import VM, Cluster, Failure, Node, NodeKind, NodeState, VMState
+from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.overview import Row
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
@@ -138,7 +138,7 @@ def _objections(cluster: Cluster, name: str, mark: str, standby: Collection[str]
         if node.rolling_reboot not in (None, mark):
             yield (
                 f"another rolling reboot is under way: {node.rolling_reboot} ({node.name}). If "
-                f"that is over, remove its mark with {build_commands.unmark_for_reboot(node.name)}"
+                f"that is over, remove its mark with {node_commands.unmark_for_reboot(node.name)}"
             )
     yield from _describe_absences(cluster, name, standby)
     for event in cluster.fencing:
@@ -259,9 +259,9 @@ def turn_commands(
     if reboot.update:
         yield start_update(plan.node, reboot.update, name_log(reboot.mark, plan.node))
     if reboot.command:
-        yield build_commands.reboot(plan.node, reboot.command)
+        yield power_commands.reboot(plan.node, reboot.command)
     yield from reboot.starts_on(plan.node)
-    yield build_commands.delete_standby(plan.node)
+    yield node_commands.delete_standby(plan.node)
     away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
     after = _moved(cluster, away)
     yield from way_home(
@@ -308,7 +308,7 @@ def way_home(
     for wave in order_that_fits(cluster, away) or [away]:
         plain = {vm: home for vm, home in wave.items() if vm not in alone}
         yield from move_commands(cluster, sort_largest_first(cluster, plain) | wave, alone=alone)
-    yield build_commands.unmark_for_reboot(node)
+    yield node_commands.unmark_for_reboot(node)
 
 
 def away_from(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
@@ -323,8 +323,8 @@ def away_from(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
 def start_there(vm: str, node: str, undo: Sequence[Step]) -> Change:
     """Start a VM that was shut down, on this node. `undo`: what takes the shutdown back."""
     steps = (
-        Step(build_commands.move_together({vm: node}), Reached.STOPPED),
+        Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
         *undo,
-        Step(build_commands.clear_move(vm, node), Reached.RUNNING),
+        Step(constraint_commands.clear_move(vm, node), Reached.RUNNING),
     )
     return Change(ChangeKind.START, steps, vm=vm, node=node)

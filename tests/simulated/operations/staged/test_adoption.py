@@ -5,8 +5,8 @@ from functools import partial
 import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
-from backends.model import commands
 from backends.model.cluster import NodeState, Operation, VMState
+from backends.model.commands import resource_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import ProbeResult
 from backends.model.plan import Action, ActionKind
@@ -196,7 +196,7 @@ async def test_release_fails_if_the_guest_is_not_where_it_was(
 async def test_adoption_is_reverted_if_pacemaker_would_now_move_the_guest(backend, context):
     proposal = await propose(context)
     migration = Action(ActionKind.MIGRATE, "wiki", "charlie", "alpha")
-    backend.predict_also(str(commands.release("wiki", None)), migration)
+    backend.predict_also(str(resource_commands.release("wiki", None)), migration)
     with pytest.raises(WorkflowFailed, match="would migrate wiki"):
         await confirm_and_run(proposal)
     assert backend.world.state.unmanaged["wiki"].host == "charlie"

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from backends.model import commands
 from backends.model.cluster import UnmanagedDomain
+from backends.model.commands import node_commands
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER
 from backends.model.replace import replace
@@ -19,7 +19,7 @@ from support.workflow_helpers import confirm_and_run, written
 
 @pytest.fixture(autouse=True)
 async def empty_alpha(backend):
-    typed(backend, *commands.standby("alpha", on=True).argv)
+    typed(backend, *node_commands.standby("alpha", on=True).argv)
     await backend.advance(20)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Code, Finding, Fix, ProbeResult, Report, State, Topic
 from backends.model.impact import DATA_UNKNOWN, HARMLESS, MIGRATION_FAILS, Effect, Impact
@@ -16,7 +16,7 @@ from support.workflow_helpers import confirm_and_run, found
 
 FILE = "definition file"
 DISK = "<disk type='file'><source file='/vm/a.img'/><target dev='vdb'/>{}</disk>"
-ALLOW = commands.set_meta("web1", "allow-migrate", "true")
+ALLOW = resource_commands.set_meta("web1", "allow-migrate", "true")
 
 
 def finding(state=State.WRONG, **more):
@@ -63,7 +63,7 @@ async def test_migration_is_allowed_if_it_works_somewhere_and_harms_nowhere(
 
 @pytest.mark.parametrize("code", [Code.ORDER, Code.COLOCATION])
 async def test_constraint_is_added_and_the_vm_is_examined_again_with_it(plan_with, code):
-    constraint = commands.locate("web1", "bravo", allowed=True)
+    constraint = constraint_commands.locate("web1", "bravo", allowed=True)
     planned = await plan_with(
         finding(code=code, fixes=Fix.of(constraint)), afterwards=(finding(impact=MIGRATION_FAILS),)
     )
@@ -72,7 +72,7 @@ async def test_constraint_is_added_and_the_vm_is_examined_again_with_it(plan_wit
 
 
 async def test_fix_that_restarts_the_guest_is_left_out(plan_with):
-    fixes = Fix.of(commands.set_meta("web1", "example", "1"), restarts=True)
+    fixes = Fix.of(resource_commands.set_meta("web1", "example", "1"), restarts=True)
     assert (await plan_with(finding(code=Code.TRANSPORT, fixes=fixes))).settings == (ALLOW,)
 
 

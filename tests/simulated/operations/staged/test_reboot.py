@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, Finding, ProbeResult, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
@@ -55,7 +55,7 @@ def confine_a_vm(backend):
 
 
 def begin_another_reboot(backend):
-    typed(backend, *commands.mark_for_reboot("bravo", "bob").argv)
+    typed(backend, *node_commands.mark_for_reboot("bravo", "bob").argv)
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ async def test_standby_does_not_end_before_libvirt_answers(backend, journal):
 async def test_vm_that_a_colleague_has_placed_does_not_return(backend, journal):
     await carry_out(rolling_reboot, backend, await plan(backend, pauses=[Pause.AFTER]), journal)
     away = place(backend, "web1")
-    typed(backend, *commands.move_together({"web1": away}).argv)
+    typed(backend, *constraint_commands.move_together({"web1": away}).argv)
     await backend.advance(5)
     await go_on(backend, journal)
     assert place(backend, "web1") == away
@@ -180,11 +180,11 @@ async def test_resync_is_waited_for_and_cannot_be_confirmed_away(backend):
 async def test_turn_is_planned_and_checked_again_if_its_standby_was_ended(backend, context):
     planned = await plan(backend, restarted=["web2"], pauses=[Pause.BEFORE])
     await carry_out(rolling_reboot, backend, planned, context.journal)
-    typed(backend, *commands.delete_standby("alpha").argv)
+    typed(backend, *node_commands.delete_standby("alpha").argv)
     confine_a_vm(backend)
     await backend.advance(5)
     rest = await propose_rest(context, accept_problems=False)
-    assert commands.standby("alpha", on=True) in rest.plan.commands
+    assert node_commands.standby("alpha", on=True) in rest.plan.commands
     with pytest.raises(VmferryError, match="if bravo failed"):
         await confirm_and_run(rest)
     await confirm_and_run(await propose_rest(context, accept_problems=True))

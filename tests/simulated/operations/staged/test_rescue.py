@@ -6,9 +6,9 @@ from functools import partial
 import pytest
 
 from backends.clusters.simulated.state import MiB
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import Constraint, ConstraintKind, Operation, Phase, VMState
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
@@ -49,7 +49,7 @@ JOB = ("alpha", "job web1")
 async def copying(backend):
     """Let a colleague begin a copy of web1 to bravo, which takes about 15 s."""
     backend.world.guest("web1").migration_speed_bytes_per_s = 4 * MiB
-    typed(backend, *commands.move("web1", "bravo").argv)
+    typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await until(lambda: any(m.phase is Phase.COPYING for m in backend.cluster.migrations), "a copy")
 
 
@@ -172,7 +172,10 @@ async def test_dependent_stays_held_while_a_node_awaits_its_fencing(backend, con
 
 async def test_hold_that_cannot_end_is_no_success(backend, context, copying):
     backend.world.guest("web2").after = ("web1",)
-    end, stop = str(commands.release("web2", None)), Action(ActionKind.STOP, "web2", "bravo")
+    end, stop = (
+        str(resource_commands.release("web2", None)),
+        Action(ActionKind.STOP, "web2", "bravo"),
+    )
     backend.before_sending(PROBING, lambda: backend.predict_also(end, stop))
     with pytest.raises(WorkflowFailed, match="maintenance mode of web2 was not ended"):
         await abort(context)
@@ -188,7 +191,7 @@ async def test_guard_aborts_a_copy_to_a_node_that_shuts_down(backend, journal, c
 
 
 async def test_maintenance_mode_of_a_colleague_outlasts_the_abort(backend, context, copying):
-    typed(backend, *commands.set_maintenance("web1").argv)
+    typed(backend, *resource_commands.set_maintenance("web1").argv)
     await backend.refresh()
     aborting = asyncio.create_task(abort(context))
     await asyncio.wait([aborting], timeout=30)
@@ -230,7 +233,7 @@ async def test_constraint_of_the_group_goes_only_if_the_vm_then_stays(
 
     async def move_again(edits):
         is_cleared = is_the_only_cause and any("shop" in str(each) for each in edits)
-        is_released = commands.release("web1", None) in edits
+        is_released = resource_commands.release("web1", None) in edits
         return (MIGRATE,) if is_released and not is_cleared else await simulate(edits)
 
     def intercept():
@@ -275,7 +278,7 @@ async def test_restart_is_reported_although_the_probe_erases_its_trace(backend, 
 async def test_constraint_is_not_cleared_during_a_copy_that_is_newer_than_the_plan(
     backend, context
 ):
-    typed(backend, *commands.move_together({"web1": "alpha"}).argv)
+    typed(backend, *constraint_commands.move_together({"web1": "alpha"}).argv)
     await backend.advance(1)
     proposal = await propose_clear(context, "web1")
     backend.show(migrating)

@@ -6,8 +6,8 @@ import pytest
 
 from backends.analysis.op_history import operation_key
 from backends.journal.intents import RescueIntent
-from backends.model import commands
 from backends.model.cluster import Fencing, HypervisorState, LibvirtStatus, Operation
+from backends.model.commands import resource_commands
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult
 from backends.model.replace import replace
@@ -156,4 +156,4 @@ async def test_maintenance_does_not_end_while_the_guest_runs_on_a_node_that_has_
     cluster = with_node(DOWN, "alpha", **OFFLINE, hypervisor=LibvirtStatus(libvirt))
     backend.show(lambda _: with_vm(cluster, maintenance=True))
     with pytest.raises(Refused, match="alpha"):
-        await rule_out_copies(backend, [commands.release("web1", None)], [])
+        await rule_out_copies(backend, [resource_commands.release("web1", None)], [])

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from backends.model import commands
+from backends.model.commands import node_commands, resource_commands
 from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.replace import replace
@@ -48,7 +48,7 @@ async def test_guest_that_already_runs_is_not_started_again_nor_is_its_dependent
 
 async def test_vm_does_not_start_elsewhere_on_a_replica_that_may_be_stale(backend, context):
     on_drbd(backend, "web1", split("alpha"))
-    typed(backend, *commands.standby("alpha", on=True).argv)
+    typed(backend, *node_commands.standby("alpha", on=True).argv)
     await backend.advance(5)
     with pytest.raises(WorkflowFailed, match="did not start web1"):
         await start(context)
@@ -116,7 +116,7 @@ async def test_vm_that_does_not_come_up_is_no_success(backend, context):
 async def test_start_ends_at_a_shutdown_that_is_newer_than_its_plan(backend, context):
     proposal = await propose(context)
     newer = ResourceMark("web1", ("alpha",), stamp=Stamp(since="2999-01-01T00:00:00Z"))
-    typed(backend, *commands.set_meta("web1", SHUTDOWN, newer.text).argv)
+    typed(backend, *resource_commands.set_meta("web1", SHUTDOWN, newer.text).argv)
     with pytest.raises(WorkflowFailed, match="a newer shutdown"):
         await confirm_and_run(proposal)
     assert len(list_down(backend)) == 3

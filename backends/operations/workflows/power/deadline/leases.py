@@ -6,7 +6,7 @@ import re
 from pathlib import PurePosixPath
 
 from backends.aio.threads import run_in_thread
-from backends.model import commands
+from backends.model.commands import power_commands
 from backends.model.findings import NO_ANSWER
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -24,4 +24,4 @@ async def leave_lockspaces(run: Run, node: str) -> None:
     for lockspace, path in _LOCKSPACE.findall(facts.outputs.get(STATUS.name, NO_ANSWER).stdout):
         mounts = await run_in_thread(list_mounts_without_sanlock, await run.backend.configuration())
         if any(map(PurePosixPath(path).is_relative_to, mounts.values())):
-            await run.on_node(commands.leave_lockspace(lockspace, node), Stage.CHANGING)
+            await run.on_node(power_commands.leave_lockspace(lockspace, node), Stage.CHANGING)

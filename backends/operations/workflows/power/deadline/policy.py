@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
+from backends.model.commands import guest_commands, history_commands, power_commands
 from backends.model.daemons import MONOLITHIC
 from backends.model.plan import Command
 from backends.operations.workflows.power import edits
@@ -86,7 +86,7 @@ def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
         return
     if now.now_s >= now.times.force_s:
         # Also if the last question has failed, since there is no later chance.
-        yield from (commands.power_off(domain, node) for domain in sight.domains)
+        yield from (guest_commands.power_off(domain, node) for domain in sight.domains)
     elif sight.is_silent:
         return
     elif sight.has_libvirt:
@@ -94,7 +94,7 @@ def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
             yield from _treat_guest(now, node, domain, state)
     elif sight.domains and (host := now.cluster.node(node)):
         verb = "restart" if host.hypervisor.is_hung else "start"
-        yield commands.systemctl(node, verb, host.hypervisor.daemons.main or MONOLITHIC)
+        yield power_commands.systemctl(node, verb, host.hypervisor.daemons.main or MONOLITHIC)
 
 
 def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator[Command]:
@@ -103,15 +103,15 @@ def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator
     if is_patient and _would_be_restarted(now, vm, node):
         return
     if _is_source_of_copy(now, node, domain, state):
-        yield commands.abort_job(domain, node)
+        yield guest_commands.abort_job(domain, node)
     if state in _RESUMABLE and _is_only_copy(now, node, domain):
-        yield commands.resume_guest(domain, node)
+        yield guest_commands.resume_guest(domain, node)
     if state.startswith("pmsuspended"):
-        yield commands.wake_guest(domain, node)
+        yield guest_commands.wake_guest(domain, node)
     if vm and is_patient and _waits_for_turn(now, vm):
         return
     if state == RUNNING:
-        yield commands.press_power_button(domain, node)
+        yield guest_commands.press_power_button(domain, node)
 
 
 def _would_be_restarted(now: Situation, vm: VM | None, node: str) -> bool:
@@ -168,7 +168,7 @@ def list_due_probes(now: Situation) -> Iterator[Command]:
             continue
         for node in vm.nodes:
             if node in now.answers and now.answers[node].has_libvirt:
-                yield commands.reprobe(vm.id, node)
+                yield history_commands.reprobe(vm.id, node)
 
 
 def list_empty_nodes(now: Situation) -> list[str]:

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
-from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster
+from backends.model.commands import edit_marks, history_commands, op_commands
 from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -75,8 +75,8 @@ def protect_stops(
 
 
 def _override(vm: VM, name: str, operation: Options, options: Mapping[str, str]) -> Command:
-    command = commands.set_operation(vm.id, {**dict(operation), "name": name, **options})
-    return commands.for_now(replace(command, purpose=_PURPOSE))
+    command = op_commands.set_operation(vm.id, {**dict(operation), "name": name, **options})
+    return edit_marks.for_now(replace(command, purpose=_PURPOSE))
 
 
 def list_spent_records(cluster: Cluster) -> list[Record]:
@@ -97,7 +97,7 @@ def list_failure_probes(cluster: Cluster) -> Iterator[Command]:
         vm = cluster.vm(record.resource)
         if vm and vm.is_disabled and not vm.nodes and _is_override(vm, record):
             nodes = {each.node for each in cluster.failures if each.resource == vm.id}
-            yield from (commands.reprobe(vm.id, node) for node in sorted(nodes))
+            yield from (history_commands.reprobe(vm.id, node) for node in sorted(nodes))
 
 
 def _is_override(vm: VM, record: Record) -> bool:

@@ -14,7 +14,7 @@ from functools import partial
 from backends.aio.race import cancel, until_one_ends
 from backends.audit.boot import ENABLED, read_cluster_units
 from backends.model.cluster import Cluster
-from backends.model.commands import power_off_node
+from backends.model.commands.power_commands import power_off_node
 from backends.model.errors import WorkflowFailed
 from backends.model.fencings import list_new_fencings
 from backends.model.findings import NO_ANSWER

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from backends.analysis.pauses import stays_paused
-from backends.model import commands
 from backends.model.cluster import VM, Cluster, PauseReason
+from backends.model.commands import guest_commands
 from backends.model.plan import Command
 from backends.operations.workflows.power import edits
 
@@ -26,7 +26,7 @@ def plan_resume(cluster: Cluster) -> dict[str, Command]:
     for vm in edits.list_due_vms(cluster):
         if vm.node and can_resume(vm):
             is_asleep = vm.pause_reason is PauseReason.SUSPENDED
-            build = commands.wake_guest if is_asleep else commands.resume_guest
+            build = guest_commands.wake_guest if is_asleep else guest_commands.resume_guest
             resumes[vm.id] = build(vm.domain or vm.id, vm.node)
     return resumes
 

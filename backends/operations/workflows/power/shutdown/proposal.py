@@ -8,8 +8,8 @@ from itertools import chain
 from backends.aio.threads import run_in_thread
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import power_commands
 from backends.model.errors import ClusterStopped
 from backends.model.overview import Fate, Row
 from backends.model.plan import Action, ActionKind, Command
@@ -223,7 +223,7 @@ def _plan_later_steps(
         *edits.mark_nodes(cluster, marked, owner, until=until, starts_by_itself=by_itself),
         *nodes.plan_disabling(cluster, marks if plan.disables_pacemaker else []),
         *chain(*nodes.plan_stop(cluster, marks)),
-        *(commands.power_off_node(name, plan.options.command) for name in order),
+        *(power_commands.power_off_node(name, plan.options.command) for name in order),
     ]
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.commands import node_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
@@ -128,15 +128,17 @@ def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
     due = []
     for mark in filter(None, map(cluster.shutdown.node, names)):
         if not mark.guests:
-            due.append(commands.unmark_for_shutdown(mark.node))
+            due.append(node_commands.unmark_for_shutdown(mark.node))
         elif not mark.stamp.is_resumed:
             resumed = replace(mark, stamp=replace(mark.stamp, is_resumed=True))
-            due.append(commands.mark_for_shutdown(resumed))
+            due.append(node_commands.mark_for_shutdown(resumed))
     return due
 
 
 def unmark(names: Collection[str], cluster: Cluster) -> list[Command]:
-    return [commands.unmark_for_shutdown(name) for name in names if cluster.shutdown.node(name)]
+    return [
+        node_commands.unmark_for_shutdown(name) for name in names if cluster.shutdown.node(name)
+    ]
 
 
 async def require_no_missed_shutdown(backend: Backend) -> None:

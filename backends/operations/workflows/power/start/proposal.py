@@ -8,8 +8,8 @@ from itertools import chain
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.cluster import VM, Cluster
+from backends.model.commands import guest_commands
 from backends.model.errors import Unknown
 from backends.model.overview import Fate, Row
 from backends.model.replace import replace
@@ -88,7 +88,7 @@ async def _propose(
         membership.unmark(plan.nodes, cluster),
         edits.start_services(cluster, plan.reserved),
         *(edits.start_vms(batch, cluster) for batch in batches),
-        (commands.start_domain(*each) for each in list_domains(cluster, plan.nodes)),
+        (guest_commands.start_domain(*each) for each in list_domains(cluster, plan.nodes)),
         edits.remove_marks({*left, *plan.reserved}, cluster),
     )
     plan = replace(plan, commands=() if refusal else tuple(planned))

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from backends.model import commands
 from backends.model.cluster import NodeKind, NodeState
+from backends.model.commands import guest_commands
 from backends.model.errors import VmferryError
 from backends.model.text import all_of
 from backends.operations.checks.census import Census, take_census
@@ -23,7 +23,7 @@ async def start_domain(run: Run, domain: str, node: str) -> str | None:
     if silent:
         return f"it is not known whether it runs on {all_of(silent)}"
     try:
-        await run.on_node(commands.start_domain(domain, node), Stage.CHANGING)
+        await run.on_node(guest_commands.start_domain(domain, node), Stage.CHANGING)
     except VmferryError as error:
         # The start on another node may have been faster.
         if not _is_running(await take_census(run.backend, [node]), domain):

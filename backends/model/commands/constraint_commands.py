@@ -1,0 +1,189 @@
+"""Commands that set and remove constraints: moves, pins, bans, and the order of migrations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.commands.cib_commands import create_element, delete_element
+from backends.model.commands.edit_marks import for_now, permanent
+from backends.model.meaning import Meaning, Verb
+from backends.model.plan import Command, Edit
+from backends.model.quoting import escaped
+from backends.model.replace import replace
+from backends.model.shutdown import SHUTDOWN
+
+SET_CONSTRAINTS = (
+    "cibadmin",
+    "--modify",
+    "--allow-create",
+    "--scope",
+    "constraints",
+    "--xml-text",
+)
+
+
+def move(vm: str, node: str) -> Command:
+    """Prefer `node` with INFINITY, and lift a ban on it."""
+    return Command(
+        ("crm_resource", "--move", "--resource", vm, "--node", node),
+        f"tell Pacemaker to run {vm} on {node}",
+        meaning=Meaning(Verb.MOVE, (vm,), node),
+    )
+
+
+def move_together(places: Mapping[str, str]) -> Command:
+    """Prefer a node for each VM in a single write, so that the VMs migrate in parallel.
+
+    Each write makes Pacemaker plan again, and it starts nothing new while an operation runs: with
+    separate moves, the second would wait for the first. The constraints are those of `crm_resource
+    --move`.
+    """
+    locations = "".join(
+        f'<rsc_location id="cli-prefer-{escaped(vm)}" rsc="{escaped(vm)}" role="Started" '
+        f'node="{escaped(node)}" score="INFINITY"/>'
+        for vm, node in places.items()
+    )
+    told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
+    text = f"<constraints>{locations}</constraints>"
+    return Command(
+        (*SET_CONSTRAINTS, text),
+        f"tell Pacemaker to run {told}",
+        meaning=Meaning(Verb.MOVE, tuple(places)),
+    )
+
+
+def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
+    """Return the edit that moves these VMs. `keep`: the constraints stay afterwards."""
+    command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
+    edit = Edit(lasts=keep, moves=tuple(places), targets=tuple(places.values()))
+    return replace(command, edit=edit)
+
+
+def pin(places: Mapping[str, str]) -> Command:
+    """Return the temporary edit that keeps VMs on the nodes where they run."""
+    told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
+    return for_now(replace(move_together(places), purpose=f"keep {told}"))
+
+
+def unpin(places: Mapping[str, str]) -> tuple[Command, ...]:
+    """Return the edits that remove the constraints of `pin`."""
+    return tuple(permanent(clear_move(vm, node)) for vm, node in places.items())
+
+
+def clear(vm: str) -> Command:
+    """Remove every `cli-prefer-*` and `cli-ban-*` constraint of the VM."""
+    return Command(
+        ("crm_resource", "--clear", "--resource", vm),
+        f"remove the constraints left by moves and bans of {vm}",
+        meaning=Meaning(Verb.CLEAR, (vm,)),
+    )
+
+
+def clear_move(vm: str, node: str) -> Command:
+    """Remove the constraint of a move to this node, and a ban on it. Bans on other nodes stay."""
+    return Command(
+        ("crm_resource", "--clear", "--resource", vm, "--node", node),
+        f"remove the constraint of the move of {vm} to {node}",
+        meaning=Meaning(Verb.CLEAR, (vm,), node),
+    )
+
+
+def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
+    """Keep the VM from a node. `lifetime`: an ISO 8601 duration such as `PT2H`."""
+    words = ("--ban", "--resource", vm, "--node", node)
+    limit = () if lifetime is None else ("--lifetime", lifetime)
+    return Command(
+        ("crm_resource", *words, *limit),
+        f"ban {vm} from {node}",
+        meaning=Meaning(Verb.BAN, (vm,), node),
+    )
+
+
+def add_constraint(constraint: Constraint) -> Command:
+    """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
+    name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))
+    score, ids = "-INFINITY", [f"{name}-{part}" for part in ("rule", "expr", "lifetime")]
+    if constraint.kind is ConstraintKind.PREFER:
+        score, ids = "INFINITY", [f"cli-prefer-{x}-{vm}" for x in ("rule", "expr", "lifetime-end")]
+    rest = f' node="{node}" score="{score}"/>'
+    if constraint.expires is not None:
+        rest = (
+            f'><rule id="{ids[0]}" score="{score}" boolean-op="and"><expression id="{ids[1]}" '
+            f'attribute="#uname" operation="eq" value="{node}" type="string"/><date_expression '
+            f'id="{ids[2]}" operation="lt" end="{escaped(constraint.expires)}"/>'
+            "</rule></rsc_location>"
+        )
+    text = f'<constraints><rsc_location id="{name}" rsc="{vm}" role="Started"{rest}</constraints>'
+    return Command(
+        (*SET_CONSTRAINTS, text),
+        f"set the constraint {constraint.id}",
+        meaning=Meaning(Verb.SET_CONSTRAINT, (constraint.vm,), constraint.node, name=constraint.id),
+    )
+
+
+def delete_constraint(name: str) -> Command:
+    """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
+    cluster."""
+    return delete_element("rsc_location", name, f"remove the constraint {name}")
+
+
+def take_turns(turns: Mapping[str, str]) -> Command:
+    """Add temporary orders, so that each VM migrates only after another VM has arrived."""
+    orders = "".join(
+        f'<rsc_order id="{escaped(turn_id(vm))}" first="{escaped(first)}" then="{escaped(vm)}" '
+        'kind="Serialize"/>'
+        for vm, first in turns.items()
+    )
+    what = ", ".join(f"{vm} after {first}" for vm, first in turns.items())
+    purpose = f"migrate {what}"
+    return for_now(
+        Command(
+            (*SET_CONSTRAINTS, f"<constraints>{orders}</constraints>"),
+            purpose,
+            meaning=Meaning(Verb.SERIALIZE, tuple(turns)),
+        )
+    )
+
+
+def turn_id(vm: str) -> str:
+    """Return the id of the order by which this VM waits for its turn."""
+    return f"vmferry-{vm}-turn"
+
+
+def prefer_for_start(resource: str, node: str) -> Command:
+    """Prefer the node on which a resource ran before a shutdown. A move or a ban outweighs it."""
+    name, there = escaped(resource), escaped(node)
+    text = f'<rsc_location id="{SHUTDOWN}-{name}" rsc="{name}" node="{there}" score="100000"/>'
+    return create_element("constraints", text, f"start {resource} on {node}")
+
+
+def end_start_preference(resource: str) -> Command:
+    return delete_constraint(f"{SHUTDOWN}-{resource}")
+
+
+def locate(vm: str, node: str, *, allowed: bool) -> Command:
+    """Allow or forbid a node for the VM, with a constraint that no move removes."""
+    word, score = ("on", "0") if allowed else ("not-on", "-INFINITY")
+    name, there = escaped(vm), escaped(node)
+    text = f'<rsc_location id="{name}-{word}-{there}" rsc="{name}" node="{there}" score="{score}"/>'
+    purpose = f"let {vm} run on {node}" if allowed else f"keep {vm} from {node}"
+    return create_element("constraints", text, purpose)
+
+
+def unprobed_id(vm: str) -> str:
+    """Return the id of the constraint of `end_probes`."""
+    return f"vmferry-{vm}-unprobed"
+
+
+def end_probes(vm: str) -> Command:
+    """Stop all probes of an unmanaged VM, so that it counts as stopped once its history is
+    deleted."""
+    name = escaped(unprobed_id(vm))
+    text = (
+        f'<rsc_location id="{name}" rsc="{escaped(vm)}" resource-discovery="never">'
+        f'<rule id="{name}-rule" score="0">'
+        f'<expression id="{name}-all" attribute="#uname" operation="defined"/>'
+        "</rule></rsc_location>"
+    )
+    return create_element("constraints", text, f"let Pacemaker no longer probe for {vm}")
