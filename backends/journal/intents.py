@@ -162,6 +162,14 @@ class BatchIntent(Intent, frozen=True, kw_only=True):
         return tuple(part for change in self.changes for part in change.parts)
 
 
+AnyChangeIntent = ChangeIntent | BatchIntent
+
+
+def list_changes(intent: AnyChangeIntent) -> tuple[ChangeIntent, ...]:
+    """Return the changes of an intent. A single change is a batch of one."""
+    return intent.changes if isinstance(intent, BatchIntent) else (intent,)
+
+
 class FixIntent(VMIntent, frozen=True, kw_only=True):
     kind: str = "cure"
     when: str = field(name="way")

@@ -125,9 +125,9 @@ def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.Monke
     assert not run(found.case).complaints
 
 
-async def _destroy_and_prove(run, intent, *more) -> None:
+async def _destroy_and_prove(run, intent, *more):
     await run.on_node(commands.power_off(intent.vm, run.cluster.vm(intent.vm).node), Stage.CHANGING)
-    await _prove(run, intent, *more)
+    return await _prove(run, intent, *more)
 
 
 async def _stop_without_waiting(run, write, _list_active) -> None:

@@ -10,7 +10,7 @@ from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.operations.workflows.change.commands import plan_change
-from backends.operations.workflows.change.run import predict_change
+from backends.operations.workflows.change.prediction import predict_change
 from support.operations.acts import make_change
 from support.stages.stage import Stage
 from support.workflow_helpers import carry_out

@@ -10,7 +10,7 @@ from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tr
 from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.operations.workflows.change.commands import plan_change
-from backends.operations.workflows.change.run import predict_change
+from backends.operations.workflows.change.prediction import predict_change
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from support.operations.acts import make_change
 from support.stages.stage import Stage

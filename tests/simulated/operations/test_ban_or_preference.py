@@ -16,8 +16,8 @@ from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
 from backends.operations.undo import past_actions
 from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.prediction import predict_change
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.change.run import predict_change
 from simulated.operations.test_changes import make, planned
 from simulated.operations.test_undo import undo
 from support.operations.scene import boots, calm, rebooted

@@ -34,17 +34,15 @@ from backends.operations.planning.series import (
 )
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.planning.spec import OperationSpec, PastAction
-from backends.operations.workflows.change.batch_run import (
-    describe_batch,
-    finish_batch,
-    join_steps,
-    run_batch,
-)
+from backends.operations.sending.run import Run
+from backends.operations.workflows.change.interrupted import finish_batch
 from backends.operations.workflows.change.kinds import SPECS, warning_of
+from backends.operations.workflows.change.messages import describe_batch
 from backends.operations.workflows.change.pins import pin_restart, plan_pins
 from backends.operations.workflows.change.prediction import why_no_effect
+from backends.operations.workflows.change.proofs import list_unmet
 from backends.operations.workflows.change.proposal import draft_change, plan_undo
-from backends.operations.workflows.change.run import list_unmet
+from backends.operations.workflows.change.run import join_steps, make_changes
 
 Planned = Mapping[str, Change | str]
 """For each VM its change, or why it has none."""
@@ -131,7 +129,7 @@ async def _draft_batch(
     return Proposal(
         context=context,
         plan=tuple(changes),
-        run=run_batch,
+        run=_run_batch,
         goal=lambda now: (text for each in changes for text in list_unmet(each, actions, now)),
         name="",
         is_batch=True,
@@ -148,6 +146,11 @@ async def _draft_batch(
         stopped=stopped,
         requested=tuple(vms) if spec.stops_guest and wanted[0].undoes is None else (),
     )
+
+
+async def _run_batch(proposal: Proposal[tuple[Change, ...]], run: Run) -> None:
+    """Carry out a confirmed batch."""
+    await make_changes(run, proposal.plan, confirmed=proposal.stopped)
 
 
 def _undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction:

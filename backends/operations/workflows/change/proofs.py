@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from backends.analysis.op_history import Call, operation_key
-from backends.model.change import Outcome
+from backends.analysis.states import standing_text
+from backends.model.change import Change, ChangeKind, Outcome
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.plan import Action
 from backends.model.resources import Resource, ResourceKind
 
 
@@ -35,6 +37,20 @@ def is_reached(
     if managed is None or outcome not in (Outcome.IN_MAINTENANCE, Outcome.OUT_OF_MAINTENANCE):
         return False
     return bool(managed.maintenance) is (outcome == Outcome.IN_MAINTENANCE)
+
+
+def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> Iterator[str]:
+    """Yield the state of the VM, if something has undone the change since its proof."""
+    last = change.steps[-1]
+    vm = cluster.vm(change.vm)
+    if vm is None or last.bystander is not None:
+        return
+    if change.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
+        return  # They promise no lasting state.
+    was_to_go = any((each.resource, each.target) == (vm.id, last.node) for each in planned)
+    is_away = change.kind is ChangeKind.PREFER and was_to_go and vm.node != last.node
+    if is_away or not is_reached(cluster, last.until, vm.id, last.node or change.node):
+        yield standing_text(vm)
 
 
 def _is_reached_by(cluster: Cluster, outcome: str, resource: Resource) -> bool:

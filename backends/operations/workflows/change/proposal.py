@@ -21,11 +21,12 @@ from backends.operations.planning.sizes import read_sizes
 from backends.operations.planning.spec import OperationSpec, PastAction
 from backends.operations.sending.run import Run
 from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.interrupted import finish_change
 from backends.operations.workflows.change.kinds import SPECS, warning_of
 from backends.operations.workflows.change.pins import pin_restart
 from backends.operations.workflows.change.prediction import hold_new_bystanders, predict_change
-from backends.operations.workflows.change.proofs import is_reached
-from backends.operations.workflows.change.run import finish_change, list_unmet, make_change
+from backends.operations.workflows.change.proofs import is_reached, list_unmet
+from backends.operations.workflows.change.run import make_change
 
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:

@@ -1,18 +1,22 @@
-"""Carries out one `Change`: simulate, journal, send, and prove each command."""
+"""Carries out changes of one kind: journal them, then send and prove each step for all at once.
+
+A change of one resource, node or the cluster is a batch of one. The journal has it as a
+`ChangeIntent`, and its commands are sent as they are. A step of a `BatchIntent` is one CIB write.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
 from backends.analysis.op_history import calls
-from backends.analysis.states import node_state_text, standing_text
 from backends.journal.format import End
-from backends.journal.intents import BatchIntent, ChangeIntent
+from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent, list_changes
 from backends.model.change import Change, ChangeKind, Outcome, Step
-from backends.model.cluster import Cluster, Failure, Fencing
+from backends.model.cluster import Cluster, Failure
+from backends.model.commands import together
 from backends.model.effects import meta_changed_by
 from backends.model.errors import (
     CommandFailed,
@@ -22,7 +26,7 @@ from backends.model.errors import (
     Unreachable,
     WorkflowFailed,
 )
-from backends.model.plan import Action
+from backends.model.plan import Action, Command
 from backends.model.resources import Resource
 from backends.model.text import all_of
 from backends.operations.progress import Stage
@@ -30,19 +34,15 @@ from backends.operations.sending.run import Run
 from backends.operations.states import is_busy, is_calm, settled
 from backends.operations.supervising.rescue.absence import fenced_nodes
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
-from backends.operations.workflows.change.kinds import SPECS
+from backends.operations.workflows.change import messages
 from backends.operations.workflows.change.pins import (
-    list_halfway,
     pin_stops,
     remove_pins,
     removing_pins_on_failure,
 )
-from backends.operations.workflows.change.prediction import PredictedChange, predict_change
 from backends.operations.workflows.change.proofs import is_reached, with_members
 from backends.pacemaker.cib.relevance import is_relevant_change
 from backends.pacemaker.xml import truth
-
-__all__ = ["PredictedChange", "finish_change", "list_unmet", "make_change", "predict_change"]
 
 IDLE_S = 30.0
 """If the cluster does nothing at all for this long, a change will not have its effect any more."""
@@ -57,24 +57,41 @@ async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = 
     """
     # A power-off helps a stop whose guest does not shut down.
     beside = ChangeKind.STOP if change.kind is ChangeKind.POWER_OFF else None
-    require_unclaimed(run, [change.vm] if change.vm else [], beside)
+    _require_unclaimed(run, [change.vm] if change.vm else [], beside)
     await run.about(change.vm).require_permission(change.commands)
-    intent = make_intent(run.cluster, change, confirmed)
-    with run.begin(intent) as part:
-        async with removing_pins_on_failure(part):
-            await _carry_out(part.allowing(confirmed), intent, change.pinned)
+    await _journal_and_run(run, _make_intent(run.cluster, change, confirmed), change.pinned)
 
 
-def require_unclaimed(run: Run, vms: Collection[str], beside: ChangeKind | None = None) -> None:
+async def make_changes(run: Run, changes: Sequence[Change], *, confirmed: Collection[str]) -> None:
+    """Make the same kind of change to several VMs, like `make_change`."""
+    _require_unclaimed(run, [each.vm for each in changes])
+    await run.require_permission(join_steps(changes, 0))
+    intent = BatchIntent(
+        changes=tuple(_make_intent(run.cluster, each, ()) for each in changes),
+        confirmed=tuple(confirmed),
+        undoes=changes[0].undoes,
+    )
+    await _journal_and_run(run, intent, changes[0].pinned)
+
+
+async def _journal_and_run(run: Run, intent: AnyChangeIntent, pinned: Sequence[str]) -> None:
+    """Open a journal entry, and carry out all steps."""
+    with run.allowing(intent.confirmed).begin(intent) as journaled:
+        await run_steps(journaled, intent, list_changes(intent), pinned=pinned)
+
+
+def _require_unclaimed(run: Run, vms: Collection[str], beside: ChangeKind | None = None) -> None:
     """Raise `Refused` if another operation of this user is working on one of the VMs, unless it is
     of the kind `beside`."""
     for other in run.journal.running(run.cluster):
-        for part in other.changes if isinstance(other, BatchIntent) else (other,):
+        parts = other.changes if isinstance(other, BatchIntent) else (other,)
+        for part in parts:
             if part.resource in vms and part.kind != beside:
                 raise Refused(f"vmferry is still working on it ({part.kind})", where=part.resource)
 
 
-def make_intent(cluster: Cluster, change: Change, confirmed: Collection[str]) -> ChangeIntent:
+def _make_intent(cluster: Cluster, change: Change, confirmed: Collection[str]) -> ChangeIntent:
+    """Return what the journal keeps of a change, so that it can be finished or undone."""
     vm = cluster.vm(change.vm)
     return ChangeIntent(
         kind=change.kind.value,
@@ -91,158 +108,199 @@ def make_intent(cluster: Cluster, change: Change, confirmed: Collection[str]) ->
     )
 
 
-async def finish_change(run: Run, intent: ChangeIntent) -> None:
-    """Finish a change that an earlier run began.
+async def run_steps(
+    run: Run,
+    intent: AnyChangeIntent,
+    changes: Sequence[ChangeIntent],
+    *,
+    pinned: Sequence[str] = (),
+    sent: Collection[int] = (),
+    done: Collection[int] = (),
+) -> None:
+    """Send and prove the steps of these changes of an intent, and close its journal entry.
 
-    If nothing was sent, nothing is. A power that was to be cut is not cut now: the guest is
-    shutting down. Raises what `make_change` raises.
+    `pinned`: the VMs that the first step keeps on their nodes. `sent`: the numbers of the steps
+    that an earlier run has sent. `done`: those of them that need no proof either.
     """
-    name, entry = intent.vm or intent.node or "the cluster", run.entry
-    was_recorded = any(
-        _is_for_now(step) and note.edits and step.command.meaning in note.sent
-        for note in entry.notes
-        for step in intent.steps
-    )
-    if not entry.sent:
-        entry.close("nothing was sent")
-        run.say(Stage.DONE, f"{name}: nothing had been sent")
-    elif intent.kind == ChangeKind.POWER_OFF:
-        entry.close("being shut down")
-        run.say(Stage.DONE, f"{name} was being shut down")
-    elif was_recorded and not run.records:
-        entry.close("nothing left to do")
-        run.say(Stage.DONE, f"{name}: nothing of it is left in the configuration")
-    elif was_recorded and intent.kind == ChangeKind.RESTART and not list_halfway(run):
-        # The start is not repeated, because a colleague may have stopped the VM since.
+    before = run.cluster
+    affected = {each.vm for each in changes if each.vm}
+    proven = changes
+    async with removing_pins_on_failure(run):
+        for number in range(len(changes[0].steps)):
+            if number in done:
+                continue
+            if number not in sent:
+                if number == 0:
+                    actions = await _send_first_step(run, intent, proven, pinned)
+                else:
+                    actions = await _send_later_step(run, intent, proven, number)
+                affected.update(action.resource for action in actions)
+            # A VM that fails drops out, so that it does not keep the others down.
+            proven = await _prove(run, intent, proven, number, before)
+            if not proven:
+                break
+        if len(proven) < len(changes):
+            run.entry.close("not proven")
+            if isinstance(intent, BatchIntent):
+                raise messages.explain_partial_batch(run.cluster, intent, changes, proven)
+            raise messages.explain_idle(run.cluster, intent, number, stretch(IDLE_S))
+        await _settle_and_close(run, intent, changes, affected, before)
+
+
+async def _settle_and_close(
+    run: Run,
+    intent: AnyChangeIntent,
+    changes: Sequence[ChangeIntent],
+    affected: set[str],
+    before: Cluster,
+) -> None:
+    """Let Pacemaker finish, remove the pins, close the journal entry, and report success."""
+    if isinstance(intent, BatchIntent):
+        await settled(run.backend, {each.vm for each in changes})
         await remove_pins(run)
-        entry.close("nothing left to send")
-        run.say(Stage.DONE, f"the restart has ended, and {_state(run.cluster, intent)}")
     else:
-        await settled(run.backend, {intent.vm})
-        async with removing_pins_on_failure(run):
-            await _carry_out(run, intent)
-
-
-def _is_for_now(step: Step) -> bool:
-    return step.command.edit is not None and not step.command.edit.lasts
-
-
-async def _carry_out(run: Run, intent: ChangeIntent, pinned: Sequence[str] = ()) -> None:
-    """Send the commands that were not sent yet, and prove each of them. An edit is always made
-    again: it changes nothing where it has arrived."""
-    sent, concerned = run.entry.sent, {intent.vm} - {""}
-    places = {vm.id: vm.node for vm in run.cluster.vms}
-    resource, fenced_before = run.cluster.resource(intent.vm), fenced_nodes(run.cluster)
-    begun = [number for number, step in enumerate(intent.steps) if step.command.meaning in sent]
-    for number, step in enumerate(intent.steps):
-        is_sent = number in begun and not (number == begun[-1] and step.command.edit)
-        if is_sent and step is not intent.steps[-1]:
-            continue
-        if not is_sent:
-            concerned |= await _send(run, intent, step, pinned, first=number == 0)
-        run.say(Stage.FOLLOWING, _waiting(intent, step))
-        await _prove(run, intent, step, fenced_before)
-        if step.until == Outcome.PROBED and resource is not None:
-            await _wait_until_found(run, resource)
-    await settled(run.backend, concerned)
-    while await run.supervisor.wait_for_rescues():
-        await settled(run.backend, concerned)
-    await remove_pins(run)
-    moved = [vm for vm in run.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)]
-    trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
-    run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)
+        # A single change may be a ban or a preference, whose migrations belong to its result.
+        await settled(run.backend, affected)
+        while await run.supervisor.wait_for_rescues():
+            await settled(run.backend, affected)
+        await remove_pins(run)
+        sources = {vm.id: vm.node for vm in before.vms}
+        trips = []
+        for vm in run.cluster.vms:
+            if vm.id in affected and vm.node != sources.get(vm.id):
+                trips.append((vm.id, sources.get(vm.id), vm.node))
+        run.entry.note(Stage.PROVING, "it has taken effect", trips=tuple(trips))
     run.entry.close("done")
-    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
-    if intent.kind == ChangeKind.CLEANUP:
-        nodes = sorted({each.node for each in run.cluster.failures if each.resource == intent.vm})
-        done += f", except on {all_of(nodes)}" if nodes else ""
-    run.say(Stage.DONE, done)
+    run.say(Stage.DONE, messages.describe_success(run.cluster, intent))
 
 
-def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> Iterator[str]:
-    """Name the lasting effect of the change, if something else has undone it since its proof."""
-    last, vm = change.steps[-1], cluster.vm(change.vm)
-    if vm is None or last.bystander is not None or change.kind in _PASSING:
-        return
-    was_to_go = any((each.resource, each.target) == (vm.id, last.node) for each in planned)
-    is_away = change.kind is ChangeKind.PREFER and was_to_go and vm.node != last.node
-    if is_away or not is_reached(cluster, last.until, vm.id, last.node or change.node):
-        yield standing_text(vm)
+# Sending a step
 
 
-_PASSING = (ChangeKind.CLEANUP, ChangeKind.REFRESH)
-_UNTIL = {
-    Outcome.PROBED: "has been checked by Pacemaker",
-    Outcome.AWAY: "has left the node",
-    Outcome.PREFERRED: "prefers the node",
-    Outcome.NOT_PREFERRED: "no longer prefers the node",
-    Outcome.ALLOWED: "may run on the node again",
-}
-"""Where "is" and the word of the journal would not say it."""
+def join_steps(changes: Sequence[Change | ChangeIntent], number: int) -> tuple[Command, ...]:
+    """Return this step of all changes as the edits of one write."""
+    return together(f"step {number}", (each.steps[number].command for each in changes))
 
 
-def _waiting(intent: ChangeIntent, step: Step) -> str:
-    own = intent.vm or intent.node
-    name = (own if step.bystander is None else step.bystander) or "the cluster"
-    words = next((text for known, text in _UNTIL.items() if known == step.until), None)
-    return f"waiting until {name} {words or f'is {step.until}'}"
+def _list_commands(
+    intent: AnyChangeIntent, changes: Sequence[ChangeIntent], number: int
+) -> tuple[Command, ...]:
+    """Return the commands of this step, as the plan has shown them."""
+    if isinstance(intent, BatchIntent):
+        return join_steps(changes, number)
+    return (intent.steps[number].command,)
 
 
-async def _send(
-    run: Run, intent: ChangeIntent, step: Step, pinned: Sequence[str], *, first: bool
-) -> set[str]:
-    """Send one command, and return the resources that Pacemaker acts on because of it."""
+async def _send_first_step(
+    run: Run, intent: AnyChangeIntent, changes: Sequence[ChangeIntent], pinned: Sequence[str]
+) -> Sequence[Action]:
+    """Send the first step with the pins, and return what Pacemaker does because of it. An error
+    that means that nothing has changed closes the journal entry."""
+    is_single = isinstance(intent, ChangeIntent)
     try:
-        if step.command.node is None:
-            if not first:  # to give up would leave a VM stopped or in maintenance
-                with suppress(Refused):
-                    return await _change(run, step)
-                await run.until(is_calm, within_s=FENCED_WITHIN_S)
-            return await _change(run, step, pinned if first else ())
-        await run.on_node(step.command, Stage.CHANGING)
-    except (Refused, NotPermitted) as error:
-        run.entry.close("refused", End.DONE if isinstance(error, Refused) else End.REJECTED)
-        if first:
-            raise
-        raise _not_sent(run.cluster, intent, step, error.what) from error
-    except CommandFailed as error:
-        if first:
+        return await _send_commands(run, _list_commands(intent, changes, 0), pinned)
+    except (Refused, NotPermitted, CommandFailed) as error:
+        if is_single and isinstance(error, Refused):
+            run.entry.close("refused")
+        elif is_single and isinstance(error, CommandFailed):
             run.entry.close("refused by the cluster", End.REJECTED)
-            raise
-        # The domain may have ended by itself just before: what counts is the state that follows.
-        run.say(Stage.FOLLOWING, str(error))
-    return set()
+        else:
+            run.entry.close("refused", End.REJECTED)
+        raise
 
 
-async def _change(run: Run, step: Step, pinned: Sequence[str] = ()) -> set[str]:
-    actions = await run.change(lambda now: pin_stops(now, [step.command], pinned), Stage.CHANGING)
-    return {action.resource for action in actions}
+async def _send_later_step(
+    run: Run, intent: AnyChangeIntent, changes: Sequence[ChangeIntent], number: int
+) -> Sequence[Action]:
+    """Send a step after the first, and return what Pacemaker does because of it. Raises
+    `WorkflowFailed` if it is refused, since the change is then half done."""
+    is_single = isinstance(intent, ChangeIntent)
+    commands = _list_commands(intent, changes, number)
+    try:
+        if commands[0].node is None:
+            # To give up would leave a VM stopped or in maintenance, so a write gets two tries.
+            with suppress(Refused):
+                return await _send_commands(run, commands)
+            await run.until(is_calm, within_s=FENCED_WITHIN_S)
+        return await _send_commands(run, commands)
+    except (Refused, NotPermitted, CommandFailed) as error:
+        if is_single and isinstance(error, CommandFailed):
+            # The domain may have ended by itself just before. The state that follows decides.
+            run.say(Stage.FOLLOWING, str(error))
+            return ()
+        is_rejected = is_single and isinstance(error, NotPermitted)
+        run.entry.close("refused", End.REJECTED if is_rejected else End.DONE)
+        raise messages.explain_unsent(run.cluster, intent, changes, number, error.what) from error
+
+
+async def _send_commands(
+    run: Run, commands: Sequence[Command], pinned: Sequence[str] = ()
+) -> Sequence[Action]:
+    """Send the commands of one step to Pacemaker or to their node, and return what Pacemaker does
+    because of them."""
+    if commands[0].node is not None:
+        [command] = commands  # A batch has only edits of the CIB.
+        await run.on_node(command, Stage.CHANGING)
+        return ()
+    return await run.change(lambda now: pin_stops(now, commands, pinned), Stage.CHANGING)
+
+
+# Proving a step
 
 
 async def _prove(
-    run: Run,
-    intent: ChangeIntent,
-    step: Step,
-    fenced_before: frozenset[Fencing],
-) -> None:
-    """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
+    run: Run, intent: AnyChangeIntent, changes: Sequence[ChangeIntent], number: int, before: Cluster
+) -> list[ChangeIntent]:
+    """Wait until this step has taken effect for all changes, or Pacemaker stays idle. Return the
+    changes for which it has. `before`: the state before the first step."""
+    first = changes[0]
+    step = first.steps[number]
+    is_single = isinstance(intent, ChangeIntent)
+    is_final_start = step.until == Outcome.RUNNING and number == len(first.steps) - 1
     failed_before = run.cluster.failures
+    waiting = changes
+    reported_count = 0
 
-    async def watch() -> None:
+    def are_all_proven(cluster: Cluster) -> bool:
+        """Drop the proven changes from `waiting`, and report how many of a batch are left."""
+        nonlocal waiting, reported_count
+        waiting = [each for each in waiting if not _is_proven(cluster, each, number, before)]
+        if waiting and not is_single and len(waiting) != reported_count:
+            reported_count = len(waiting)
+            run.say(Stage.FOLLOWING, messages.describe_batch_wait(waiting, number))
+        return not waiting
+
+    async def attend_to_failures() -> None:
+        """Let rescues end, and give up a single start that Pacemaker has given up."""
         await run.supervisor.wait_for_rescues()
-        if step.until == Outcome.RUNNING and step is intent.steps[-1]:
-            await _require_next_try(run, intent, failed_before)
+        if is_single and is_final_start:
+            await _require_next_try(run, first, failed_before)
 
-    def is_proven(cluster: Cluster) -> bool:
-        """A node that has been fenced answers no probe, and runs nothing."""
-        fenced = {each.node for each in fenced_nodes(cluster) - fenced_before}
-        is_gone = step.until == Outcome.PROBED and step.node in fenced
-        return is_gone or _is_reached(cluster, intent, step) or _is_taken_over(cluster, step)
+    if is_single:
+        run.say(Stage.FOLLOWING, messages.describe_wait(first, step))
+    await run.until(are_all_proven, within_s=IDLE_S, idle=True, meanwhile=attend_to_failures)
+    proven = [each for each in changes if each not in waiting]
+    resource = before.resource(first.vm)
+    if proven and step.until == Outcome.PROBED and resource is not None:
+        await _wait_until_found(run, resource)
+    return proven
 
-    if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=watch):
-        run.entry.close("not proven")
-        why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
-        raise _unfinished(run.cluster, intent, intent.steps[intent.steps.index(step) + 1 :], why)
+
+def _is_proven(cluster: Cluster, change: ChangeIntent, number: int, before: Cluster) -> bool:
+    """Return whether the state shows that this step needs no more waiting."""
+    step = change.steps[number]
+    if step.until == Outcome.PROBED:
+        fenced = {each.node for each in fenced_nodes(cluster) - fenced_nodes(before)}
+        if step.node in fenced:
+            return True  # That node answers no probe, and runs nothing.
+    return _has_reached_outcome(cluster, change, step) or _is_taken_over(cluster, step)
+
+
+def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: Step) -> bool:
+    """Return whether the resource or node that a step is about is in the state it waits for."""
+    if step.bystander is not None:
+        return is_reached(cluster, step.until, step.bystander, "")
+    return is_reached(cluster, step.until, intent.vm, step.node or intent.node or "", intent.calls)
 
 
 def _is_taken_over(cluster: Cluster, step: Step) -> bool:
@@ -256,9 +314,11 @@ def _is_taken_over(cluster: Cluster, step: Step) -> bool:
 
 
 async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[Failure]) -> None:
-    """Raises `WorkflowFailed` once the start has failed, and Pacemaker tries no other node."""
+    """Raise `WorkflowFailed` once the start has failed, and Pacemaker tries no other node.
+    `earlier`: the failures from before the start."""
     cluster, name = run.cluster, intent.vm
-    own, new = with_members(cluster, name), (e for e in cluster.failures if e not in earlier)
+    own = with_members(cluster, name)
+    new = [failure for failure in cluster.failures if failure not in earlier]
     nodes = sorted({each.node for each in new if each.task == "start" and each.resource in own})
     if not nodes or is_busy(cluster) or is_reached(cluster, Outcome.RUNNING, name, ""):
         return
@@ -280,37 +340,10 @@ async def _wait_until_found(run: Run, before: Resource) -> None:
     it was not active after all, that shows only in that nothing happens any more."""
 
     def is_found(cluster: Cluster) -> bool:
+        """Return whether the resource is active wherever it was before, and Pacemaker is idle."""
         now = cluster.resource(before.id)
         is_active = now is None or dict(before.roles).keys() <= dict(now.roles).keys()
         return is_active and not is_busy(cluster)
 
     await run.backend.refresh()
     await run.until(is_found, within_s=PROBE_BEGINS_WITHIN_S, idle=True)
-
-
-def _is_reached(cluster: Cluster, intent: ChangeIntent, step: Step) -> bool:
-    if step.bystander is not None:
-        return is_reached(cluster, step.until, step.bystander, "")
-    return is_reached(cluster, step.until, intent.vm, step.node or intent.node or "", intent.calls)
-
-
-def _not_sent(cluster: Cluster, intent: ChangeIntent, step: Step, why: str) -> WorkflowFailed:
-    return _unfinished(cluster, intent, intent.steps[intent.steps.index(step) :], why)
-
-
-def _unfinished(
-    cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step], why: str
-) -> WorkflowFailed:
-    """Says in which state the VM or node is, and which commands are still to do."""
-    left = " and ".join(str(each.command) for each in rest)
-    fix = f"fix the cause, then run: {left}" if left else "check the failed actions"
-    return WorkflowFailed(f"{why}; {_state(cluster, intent)}", fix=fix)
-
-
-def _state(cluster: Cluster, intent: ChangeIntent) -> str:
-    vm, node = cluster.vm(intent.vm), cluster.node(intent.node or "")
-    if vm is not None:
-        return standing_text(vm)
-    if node is None:
-        return "nothing else is known"
-    return f"{node.name} is {node_state_text(node.state)}"

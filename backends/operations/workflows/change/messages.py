@@ -1,0 +1,130 @@
+"""What a running change tells the operator. Pure.
+
+A message about one resource or node gives its state and the commands that are left. One about
+several VMs counts them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backends.analysis.states import node_state_text, standing_text
+from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent
+from backends.model.change import ChangeKind, Outcome, Step
+from backends.model.cluster import Cluster
+from backends.model.errors import (
+    WorkflowFailed,
+)
+from backends.model.text import all_of, some_of
+from backends.operations.planning.series import name_or_count
+from backends.operations.workflows.change.kinds import SPECS
+
+_UNTIL: dict[str, str] = {
+    Outcome.PROBED: "has been checked by Pacemaker",
+    Outcome.AWAY: "has left the node",
+    Outcome.PREFERRED: "prefers the node",
+    Outcome.NOT_PREFERRED: "no longer prefers the node",
+    Outcome.ALLOWED: "may run on the node again",
+}
+"""Where "is" and the word of the journal would not say it."""
+
+
+def describe_batch(intent: BatchIntent) -> str:
+    """Say what a batch does, as in "stopping 12 VMs"."""
+    doing = SPECS[ChangeKind(intent.changes[0].kind)].doing
+    return doing.format(name_or_count([each.vm for each in intent.changes]))
+
+
+def describe_wait(change: ChangeIntent, step: Step) -> str:
+    """Say which state a step of a single change waits for."""
+    name = change.vm or change.node
+    if step.bystander is not None:
+        name = step.bystander
+    state = _UNTIL.get(step.until, f"is {step.until}")
+    return f"waiting until {name or 'the cluster'} {state}"
+
+
+def describe_batch_wait(waiting: Sequence[ChangeIntent], number: int) -> str:
+    """Say which VMs of a batch have not completed this step yet."""
+    names = name_or_count([each.vm for each in waiting])
+    return f"waiting for {names} to be {waiting[0].steps[number].until}"
+
+
+def describe_success(cluster: Cluster, intent: AnyChangeIntent) -> str:
+    """Return the last line of an operation whose steps have all taken effect."""
+    if isinstance(intent, BatchIntent):
+        return f"finished {describe_batch(intent)}"
+    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
+    still_failed_on = {each.node for each in cluster.failures if each.resource == intent.vm}
+    if intent.kind == ChangeKind.CLEANUP and still_failed_on:
+        return f"{done}, except on {all_of(sorted(still_failed_on))}"
+    return done
+
+
+def explain_unsent(
+    cluster: Cluster,
+    intent: AnyChangeIntent,
+    changes: Sequence[ChangeIntent],
+    number: int,
+    why: str,
+) -> WorkflowFailed:
+    """Return the error for changes that are half done, because this step was refused."""
+    if isinstance(intent, ChangeIntent):
+        return _explain_unfinished(cluster, intent, intent.steps[number:], why)
+    # Of all batches only a restart has a second step.
+    vms = [each.vm for each in changes]
+    return WorkflowFailed(
+        f"{why}; {describe_vms(cluster, vms)}",
+        fix=f"fix the cause, then run `vmferry start {','.join(vms)}`",
+    )
+
+
+def explain_idle(
+    cluster: Cluster, change: ChangeIntent, number: int, idle_s: float
+) -> WorkflowFailed:
+    """Return the error for a single change, if Pacemaker has not acted on this step."""
+    why = f"Pacemaker did nothing for {idle_s:.0f} s after `{change.steps[number].command}`"
+    return _explain_unfinished(cluster, change, change.steps[number + 1 :], why)
+
+
+def explain_partial_batch(
+    cluster: Cluster,
+    intent: BatchIntent,
+    changes: Sequence[ChangeIntent],
+    proven: Sequence[ChangeIntent],
+) -> WorkflowFailed:
+    """Return the error for a batch in which only the `proven` changes have taken effect."""
+    failed = [each.vm for each in changes if each not in proven]
+    return WorkflowFailed(
+        f"{describe_batch(intent)} worked for {len(proven)} of {len(changes)}; "
+        f"{describe_vms(cluster, failed)}",
+        fix=f"`vmferry why {failed[0]}` shows the cause",
+    )
+
+
+def _explain_unfinished(
+    cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step], why: str
+) -> WorkflowFailed:
+    """Return an error with the state of the VM or node, and the commands that are still to do."""
+    left = " and ".join(str(each.command) for each in rest)
+    fix = f"fix the cause, then run: {left}" if left else "check the failed actions"
+    return WorkflowFailed(f"{why}; {describe_state(cluster, intent)}", fix=fix)
+
+
+def describe_state(cluster: Cluster, intent: ChangeIntent) -> str:
+    """Say in which state the VM or node of a change is."""
+    vm, node = cluster.vm(intent.vm), cluster.node(intent.node or "")
+    if vm is not None:
+        return standing_text(vm)
+    if node is None:
+        return "nothing else is known"
+    return f"{node.name} is {node_state_text(node.state)}"
+
+
+def describe_vms(cluster: Cluster, names: Sequence[str]) -> str:
+    """Say in which state these VMs are."""
+    texts = []
+    for name in names:
+        vm = cluster.vm(name)
+        texts.append(standing_text(vm) if vm else f"{name} is gone")
+    return some_of(texts)
