@@ -25,7 +25,7 @@ def site(settled_lab):
     files = {f"/srv/lab/vm/{vm}.xml": "" for vm in ("web1", "web2")}
     for file in files:
         files[file] = lab.run("alpha", "cat", file)
-        title = "</name><title>[/x] Größe &lt;hugepages \x9b2J</title>"
+        title = "</name>\n<title>[/x] Größe &lt;hugepages \x9b2J</title>"
         lab.run("alpha", "tee", file, stdin=files[file].replace("</name>", title, 1))
     modify(lab, f'<primitive id="web1" description="{MARKUP}"/>')
     modify(lab, TAGS)
