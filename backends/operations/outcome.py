@@ -36,6 +36,7 @@ class Claim(Struct, frozen=True, kw_only=True):
     """Whether the VM has a constraint and a journal entry of its own. Its first rescue then goes
     into that entry, and decides the outcome."""
     reboots: bool = False
+    """Whether the confirmed plan restarts the guest."""
 
 
 class Outcome(Struct, frozen=True):
@@ -44,6 +45,7 @@ class Outcome(Struct, frozen=True):
     vm: str
     end: MoveOutcome
     result: MigrationResult | None = None
+    """What libvirt has measured of a live migration."""
     failure: VmferryError | None = None
     """What its rescue, or the check of its data, has to tell the operator."""
     failed_beside: tuple[str, ...] = ()
@@ -82,15 +84,34 @@ def note_setbacks(error: VmferryError, cluster: Cluster, vm: str | None = None) 
 
 
 class Conclusion(Struct, frozen=True):
+    """What the operator is told at the end of an operation that has had setbacks."""
+
     error: VmferryError
     """The last line, which has what is true now and one cause."""
     further_causes: tuple[str, ...] = ()
+    """The causes for which the last line has no room."""
 
 
 def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]) -> Conclusion:
     """Sum up the setbacks of an operation on these VMs."""
-    if not isinstance(only := join_errors([each.error for each in setbacks]), WorkflowFailed):
+    only = join_errors([each.error for each in setbacks])
+    if not isinstance(only, WorkflowFailed):
         return Conclusion(only)  # its kind decides the exit code
+    states, causes = _divide_setbacks(setbacks, cluster, vms)
+    said = {each.text for each in states}
+    worded = [_word_cause(each) for each in causes if each.error.text not in said]
+    joined = join_errors([*states, *worded[:1]])
+    error = _Concluded(joined.what, where=joined.where, fix=joined.fix)
+    error.setbacks = setbacks
+    distinct_causes = tuple(dict.fromkeys(map(str, worded)))
+    return Conclusion(error, further_causes=distinct_causes[1:])
+
+
+def _divide_setbacks(
+    setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
+) -> tuple[list[VmferryError], list[Setback]]:
+    """Return what is true now, and its causes, the best one first. A setback whose VMs have moved
+    since is only a cause."""
     states: list[VmferryError] = []
     causes: list[Setback] = []
     for each in setbacks:
@@ -103,15 +124,11 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
         else:
             states.append(each.error)
     causes.sort(key=lambda each: each.is_past)  # An earlier state explains the least.
-    said = {each.text for each in states}
-    worded = [_word_cause(each) for each in causes if each.error.text not in said]
-    joined = join_errors([*states, *worded[:1]])
-    error = _Concluded(joined.what, where=joined.where, fix=joined.fix)
-    error.setbacks = setbacks
-    return Conclusion(error, tuple(dict.fromkeys(map(str, worded)))[1:])
+    return states, causes
 
 
 def _word_cause(setback: Setback) -> VmferryError:
+    """Return the setback's error, which begins with "before that" if it is no longer true."""
     if not setback.is_past:
         return setback.error
     return WorkflowFailed(f"before that, {setback.error.text}", fix=setback.error.fix)

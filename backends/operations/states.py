@@ -1,9 +1,9 @@
-"""Ask whether a cluster is busy, and follow its states."""
+"""Ask whether a cluster is busy, and wait for Pacemaker."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncGenerator, Collection
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing
 
 from backends.aio.limits import stretch
@@ -15,7 +15,9 @@ from backends.model.text import span_text
 WAITING = "waiting until nothing else is being migrated"
 
 STUCK_AFTER_S = 60.0
+"""How long to wait for a migration that Pacemaker does not finish."""
 LOST_AFTER_S = 900.0
+"""How long an operation waits for a cluster in which no node answers."""
 SETTLED_WITHIN_S = 3600.0
 """Long, because a live migration of a large guest may follow."""
 _UNDER_WAY = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
@@ -47,19 +49,27 @@ def list_stuck_migrations(cluster: Cluster) -> list[str]:
     mode, or wait for a VM that Pacemaker leaves alone. A rescue finishes these within seconds."""
     vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
     stuck = [vm.id for vm in vms if vm.maintenance and not any(op.pending for op in vm.history)]
-    waiting = [] if cluster.busy_resources else [each.vm for each in list_due_stops(cluster)]
-    return [*stuck, *waiting] if waiting and list_left_alone(cluster) else stuck
+    if cluster.busy_resources:
+        return stuck  # A stop that is due may only be waiting for one of these.
+    waiting = [each.vm for each in list_due_stops(cluster)]
+    if waiting and list_left_alone(cluster):
+        return [*stuck, *waiting]
+    return stuck
 
 
 def list_due_stops(cluster: Cluster) -> list[Migration]:
     """Return the migrations that lack only their stop on the source, which has not begun. That stop
     waits for every VM that is ordered after the migrated one, as in a group."""
-    return [
-        each
-        for each in cluster.migrations
-        if each.phase is Phase.STOPPING and (vm := cluster.vm(each.vm)) is not None
-        if not vm.maintenance and not any(op.pending and op.task == "stop" for op in vm.history)
-    ]
+    due = []
+    for migration in cluster.migrations:
+        if migration.phase is not Phase.STOPPING:
+            continue
+        vm = cluster.vm(migration.vm)
+        if vm is None or vm.maintenance:
+            continue
+        if not any(op.pending and op.task == "stop" for op in vm.history):
+            due.append(migration)
+    return due
 
 
 def list_left_alone(cluster: Cluster) -> list[str]:
@@ -68,7 +78,7 @@ def list_left_alone(cluster: Cluster) -> list[str]:
 
 
 def require_node(cluster: Cluster, name: str) -> Node:
-    """The node by its name. Raises `Unknown`."""
+    """Return the node with this name. Raises `Unknown`."""
     node = cluster.node(name)
     if node is None:
         known = ", ".join(node.name for node in cluster.nodes)
@@ -77,7 +87,7 @@ def require_node(cluster: Cluster, name: str) -> Node:
 
 
 def require_vm(cluster: Cluster, vm_id: str) -> VM:
-    """The VM with this id. Raises `Unknown`."""
+    """Return the VM with this id. Raises `Unknown`."""
     vm = cluster.vm(vm_id)
     if vm is None:
         raise Unknown(f"no VM {vm_id!r} in this cluster")
@@ -101,13 +111,46 @@ class Silence:
             )
 
 
-async def follow_states(backend: Backend) -> AsyncGenerator[Cluster]:
-    """Yield states like `ticking`. Raises `WorkflowFailed` after a long `Silence`."""
+class TimeLimit:
+    """A span of time that begins now, and can begin again."""
+
+    def __init__(self, limit_s: float) -> None:
+        self._limit_s = limit_s
+        self._began = time.monotonic()
+
+    def restart(self) -> None:
+        """Count from now."""
+        self._began = time.monotonic()
+
+    def is_over(self) -> bool:
+        """Return whether the time has run out."""
+        return time.monotonic() > self._began + self._limit_s
+
+
+async def wait_for_pacemaker(
+    backend: Backend,
+    is_done: Callable[[Cluster], Awaitable[bool]],
+    *,
+    is_overdue: Callable[[], bool] = lambda: False,
+    limits_silence: bool = True,
+) -> bool:
+    """Ask `is_done` with each cluster state, and each second without a new one. Return `True` as
+    soon as it agrees, and `False` if it does not and the wait `is_overdue`.
+
+    `is_done` also gets the old state while Pacemaker does not answer. Raises `WorkflowFailed` if
+    the connection is closed, and after a long `Silence`. A caller with its own limit for that
+    turns `limits_silence` off.
+    """
     silence = Silence()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
-            silence.take(cluster)
-            yield cluster
+            if limits_silence:
+                silence.take(cluster)
+            if await is_done(cluster):
+                return True
+            if is_overdue():
+                break
+    return False
 
 
 async def settled(backend: Backend, resources: Collection[str]) -> None:
@@ -116,32 +159,37 @@ async def settled(backend: Backend, resources: Collection[str]) -> None:
 
     Raises `WorkflowFailed` if this takes more than an hour.
     """
-    end = time.monotonic() + SETTLED_WITHIN_S
-    async with aclosing(follow_states(backend)) as states:
-        async for cluster in states:
-            busy = _under_way(cluster, resources)
-            if not busy and cluster.stale_pacemaker() is None:
-                busy = await _planned(backend, resources)
-                if not busy:
-                    # The scheduler plans nothing for what has begun while it was being asked.
-                    await backend.refresh()
-                    busy = _under_way(backend.cluster, resources)
-                if not busy:
-                    return
-            if time.monotonic() > end:
-                raise WorkflowFailed(
-                    f"Pacemaker is still busy with {', '.join(busy)} after {SETTLED_WITHIN_S:.0f} s"
-                )
+    busy: list[str] = []
+
+    async def is_settled(cluster: Cluster) -> bool:
+        nonlocal busy
+        busy = _list_under_way(cluster, resources)
+        if busy or cluster.stale_pacemaker() is not None:
+            return False
+        busy = await _list_planned(backend, resources)
+        if busy:
+            return False
+        # The scheduler plans nothing for what has begun while it was being asked.
+        await backend.refresh()
+        busy = _list_under_way(backend.cluster, resources)
+        return not busy
+
+    limit = TimeLimit(SETTLED_WITHIN_S)
+    if not await wait_for_pacemaker(backend, is_settled, is_overdue=limit.is_over):
+        raise WorkflowFailed(
+            f"Pacemaker is still busy with {', '.join(busy)} after {SETTLED_WITHIN_S:.0f} s"
+        )
 
 
-def _under_way(cluster: Cluster, resources: Collection[str]) -> list[str]:
+def _list_under_way(cluster: Cluster, resources: Collection[str]) -> list[str]:
+    """Return those of these VMs that start, stop or migrate, unless they are stuck."""
     stuck = list_stuck_migrations(cluster)
     vms = [vm for vm in cluster.vms if vm.id in resources and vm.id not in stuck]
     return [vm.id for vm in vms if vm.state in _UNDER_WAY or cluster.migration(vm.id)]
 
 
-async def _planned(backend: Backend, resources: Collection[str]) -> list[str]:
-    """The resources that the scheduler would still act on; all of them if it gives no answer."""
+async def _list_planned(backend: Backend, resources: Collection[str]) -> list[str]:
+    """Return the resources that the scheduler would still act on; all if it does not answer."""
     try:
         actions = await backend.simulate(())
     except VmferryError:

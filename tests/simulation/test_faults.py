@@ -53,7 +53,7 @@ FAULTS = {
         "web1 ran twice",
     ),
     "the hold of a VM on a lost node stays": (
-        {"operations.supervising.vm.Pilot._list_futile_holds": lambda *_: []},
+        {"operations.supervising.vm.SupervisedVM._list_futile_holds": lambda *_: []},
         "migrate-long third-dies",
         "a hold kept app1 down",
     ),

@@ -8,7 +8,6 @@ from collections.abc import (
     Callable,
     Iterable,
 )
-from contextlib import aclosing
 
 from msgspec import Struct
 
@@ -22,14 +21,15 @@ from backends.model.errors import (
 )
 from backends.model.plan import Action, ActionKind
 from backends.operations.states import (
-    follow_states,
     is_busy,
     list_left_alone,
     list_stuck_migrations,
     require_vm,
+    wait_for_pacemaker,
 )
 
 SHOWN_WITHIN_S = 15.0
+"""How long the cluster state may take to show the effect of a write."""
 _NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 
 
@@ -40,6 +40,7 @@ class Waiter(Struct, frozen=True):
 
     @property
     def cluster(self) -> Cluster:
+        """The newest cluster state."""
         return self.backend.cluster
 
     async def until(
@@ -56,20 +57,23 @@ class Waiter(Struct, frozen=True):
         time in which the cluster is busy. `meanwhile` is called with each other current state.
         Raises `WorkflowFailed` if the cluster stays silent.
         """
-        left_s, last = self.backend.limit_s(within_s), time.monotonic()
-        async with aclosing(follow_states(self.backend)) as states:
-            async for cluster in states:
-                if cluster.stale_pacemaker() is None:
-                    if condition(cluster):
-                        return True
-                    if not (idle and is_busy(cluster)):
-                        left_s -= time.monotonic() - last
-                    if meanwhile is not None:
-                        await meanwhile()
-                if left_s <= 0:
-                    break
-                last = time.monotonic()
-        return False
+        left_s = self.backend.limit_s(within_s)
+        looked_at = time.monotonic()
+
+        async def is_met(cluster: Cluster) -> bool:
+            nonlocal left_s, looked_at
+            if cluster.stale_pacemaker() is None:
+                if condition(cluster):
+                    return True
+                is_excused = idle and is_busy(cluster)
+                if not is_excused:
+                    left_s -= time.monotonic() - looked_at
+                if meanwhile is not None:
+                    await meanwhile()
+            looked_at = time.monotonic()
+            return False
+
+        return await wait_for_pacemaker(self.backend, is_met, is_overdue=lambda: left_s <= 0)
 
     async def until_vm(
         self,
@@ -80,7 +84,8 @@ class Waiter(Struct, frozen=True):
         within_s: float,
         idle: bool = False,
     ) -> VM:
-        """Like `until`, and returns the VM. Raises `WorkflowFailed`, which names `what`."""
+        """Wait like `until` for a condition of one VM, and return that VM. If time runs out, raise
+        `WorkflowFailed`, which names `what` was awaited."""
         seen: list[VM] = []
 
         def holds(cluster: Cluster) -> bool:
@@ -112,15 +117,17 @@ class Waiter(Struct, frozen=True):
 
 def expects_migration(cluster: Cluster, own_run: str) -> bool:
     """Whether a colleague has sent a move that Pacemaker has not begun yet."""
-    return not cluster.migrations and any(
-        record.run != own_run
-        and not record.is_abandoned
-        and (vm := cluster.vm(record.resource)) is not None
-        and vm.state is VMState.RUNNING
-        and not vm.maintenance
-        and record.prefers not in (None, vm.node)
-        for record in cluster.records
-    )
+    if cluster.migrations:
+        return False
+    for record in cluster.records:
+        if record.run == own_run or record.is_abandoned:
+            continue
+        vm = cluster.vm(record.resource)
+        if vm is None or vm.state is not VMState.RUNNING or vm.maintenance:
+            continue
+        if record.prefers not in (None, vm.node):
+            return True
+    return False
 
 
 def is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
@@ -131,15 +138,19 @@ def is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
 
 
 def has_fragile_copy(cluster: Cluster) -> bool:
+    """Return whether a change now would restart a guest whose memory is being copied."""
     copies = (each for each in cluster.migrations if each.phase is Phase.COPYING)
     return any(is_fragile(cluster, each.vm, each.target) for each in copies)
 
 
 def require_progress(cluster: Cluster) -> None:
+    """Raise `Refused` if a migration is stuck, and name the VM that holds it up."""
     for vm in list_stuck_migrations(cluster):
         causes = [vm] if require_vm(cluster, vm).maintenance else list_left_alone(cluster)
         recorded = {each.resource for each in cluster.records}
-        cause = require_vm(cluster, max(causes, key=recorded.__contains__))
+        # A VM that an operation has left behind is the likeliest cause.
+        likeliest = next((name for name in causes if name in recorded), causes[0])
+        cause = require_vm(cluster, likeliest)
         state = "in maintenance mode" if cause.maintenance else "blocked"
         raise Refused(
             f"the migration of {vm} does not end, because {cause.id} is {state}",

@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import asynccontextmanager, suppress
 from itertools import chain
 
 from backends.aio.limits import stretch
 from backends.analysis.blame import find_scope, widen_scope
 from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
-from backends.backend import ticking
 from backends.model.cluster import Cluster
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
@@ -23,7 +22,7 @@ from backends.operations.checks.turns import Companions
 from backends.operations.outcome import Setback, conclude, note_setbacks
 from backends.operations.progress import note
 from backends.operations.sending.run import Run
-from backends.operations.states import SETTLED_WITHIN_S, is_busy
+from backends.operations.states import SETTLED_WITHIN_S, TimeLimit, is_busy, wait_for_pacemaker
 
 IDLE_S = 30.0
 """What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
@@ -56,9 +55,9 @@ class ClosingCheck:
         self._backend = backend = run.backend
         self._journal, self._supervisor = run.journal, run.supervisor
         self._consented, self._subject = consented, subject
-        self._expected = {_resource(action.resource) for action in actions}
+        self._expected = {_strip_instance(action.resource) for action in actions}
         self._began = time.time()
-        self._earlier = {migration.vm for migration in backend.cluster.migrations}
+        self._migrating_before = {migration.vm for migration in backend.cluster.migrations}
         risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
@@ -85,10 +84,17 @@ class ClosingCheck:
                 if has_acted and not self._backend.cluster.stale_pacemaker():
                     with suppress(VmferryError):
                         await self.settle()
-                if not (texts := [*(await self._judge_guests()).values()]) and not has_acted:
-                    raise
-                setbacks += (Setback(WorkflowFailed(t), {}) for t in texts if t not in error.what)
+                harms = await self._judge_guests()
+                if not harms and not has_acted:
+                    raise  # A refusal stays a refusal.
+                for text in harms.values():
+                    if text not in error.what:
+                        setbacks.append(Setback(WorkflowFailed(text), {}))
                 raise await self._conclude(setbacks) from error
+        await self._require_no_surprise()
+
+    async def _require_no_surprise(self) -> None:
+        """Raise `WorkflowFailed` if a guest has come to harm, or runs twice."""
         surprises = await self._judge_guests() | await find_copies(self._backend, self._expected)
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
@@ -131,27 +137,41 @@ class ClosingCheck:
         if self._is_settled:
             return
         self._is_settled = True
-        began = active_at = time.monotonic()
-        async with aclosing(ticking(self._backend)) as states:
-            async for cluster in states:
-                try:
-                    if not (pending := await self._pending()):
-                        return
-                    if pending <= self._ledger.notes().keys() and not is_busy(cluster):
-                        return  # Their recovery may wait for ever, as for a fencing.
-                    doubt = f"the state of {some_of(sorted(pending))} has not settled"
-                    if is_busy(cluster) and cluster.stale_pacemaker() is None:
-                        active_at = time.monotonic()
-                except VmferryError as error:
-                    doubt = error.text
-                if time.monotonic() > min(active_at + stretch(IDLE_S), began + SETTLED_WITHIN_S):
-                    raise WorkflowFailed(
-                        f"it is not known whether all guests keep running: {doubt}",
-                        fix="`vmferry status` shows their state",
-                    )
+        idle_limit = TimeLimit(stretch(IDLE_S))
+        total_limit = TimeLimit(SETTLED_WITHIN_S)
+        doubt = ""
+
+        async def is_settled(cluster: Cluster) -> bool:
+            nonlocal doubt
+            try:
+                pending = await self._find_pending()
+            except VmferryError as error:
+                doubt = error.text
+                return False
+            if not pending:
+                return True
+            are_unrelated = pending <= self._ledger.notes().keys()
+            if are_unrelated and not is_busy(cluster):
+                return True  # Their recovery may wait for ever, as for a fencing.
+            doubt = f"the state of {some_of(sorted(pending))} has not settled"
+            if is_busy(cluster) and cluster.stale_pacemaker() is None:
+                idle_limit.restart()
+            return False
+
+        has_settled = await wait_for_pacemaker(
+            self._backend,
+            is_settled,
+            is_overdue=lambda: idle_limit.is_over() or total_limit.is_over(),
+            limits_silence=False,  # It counts as idle time.
+        )
+        if not has_settled:
+            raise WorkflowFailed(
+                f"it is not known whether all guests keep running: {doubt}",
+                fix="`vmferry status` shows their state",
+            )
 
     async def _explain_failures(self) -> list[str]:
-        """The errors behind the actions that have failed meanwhile, from the logs."""
+        """Return the errors behind the actions that have failed meanwhile, from the logs."""
         from backends.logs.failures import explain_failures
 
         unrelated = self._ledger.notes()
@@ -163,37 +183,42 @@ class ClosingCheck:
         )
         return [str(error) for error in chain.from_iterable(errors)]
 
-    async def _pending(self) -> set[str]:
+    async def _find_pending(self) -> set[str]:
         """Return the awaited resources that are busy, or that the scheduler would act on."""
         await self._backend.wait_for_answer(within_s=0)  # one that is only late
-        if under_way := self._under_way():
+        if under_way := self._find_under_way():
             return under_way
         actions = await self._backend.simulate(())
         await self._backend.catch_up()  # it plans nothing for what has begun meanwhile
         planned = (action.resource for action in actions if not action.is_blocked)
-        return self._awaited(planned) | self._under_way()
+        return self._select_awaited(planned) | self._find_under_way()
 
-    def _under_way(self) -> set[str]:
+    def _find_under_way(self) -> set[str]:
+        """Return the awaited resources that are busy, migrate, or are down without consent. Raises
+        `TimedOut` if Pacemaker does not answer."""
         cluster = self._backend.cluster
         if silence := cluster.stale_pacemaker():
             raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
         self._observe(cluster)
         busy = (*cluster.busy_resources, *(each.vm for each in cluster.migrations))
-        return self._awaited((*busy, *self._ledger.missing().difference(self._consented)))
+        return self._select_awaited((*busy, *self._ledger.missing().difference(self._consented)))
 
-    def _awaited(self, resources: Iterable[str]) -> set[str]:
+    def _select_awaited(self, resources: Iterable[str]) -> set[str]:
         """Select the resources of the plan, and every guest that nobody else moves."""
         return {
             name
-            for name in map(_resource, resources)
+            for name in map(_strip_instance, resources)
             if name in self._expected
             or (name in self._ledger.guests and not self._is_moved_by_another(name))
         }
 
     def _is_moved_by_another(self, name: str) -> bool:
+        """Return whether the VM was already migrating at the start, or has a new constraint."""
         vm = self._backend.cluster.vm(name)
         constraints = set(vm.constraints if vm else ())
-        return name in self._earlier or not constraints <= {*self._ledger.guests[name].constraints}
+        return name in self._migrating_before or not constraints <= {
+            *self._ledger.guests[name].constraints
+        }
 
     async def _judge_guests(self) -> dict[str, str]:
         """Report what is unrelated, and return the harm that the operation may have caused."""
@@ -201,7 +226,7 @@ class ClosingCheck:
         self._observe(self._backend.cluster)
         if not ledger.surprises(self._consented) and ledger.notes().keys() <= {*self._consented}:
             return {}
-        consented = {*self._consented, *self._consented_elsewhere()}
+        consented = {*self._consented, *self._list_consented_elsewhere()}
         unrelated = [vm for vm in ledger.notes() if vm not in consented]
         if unrelated and ledger.surprises(consented):
             with suppress(VmferryError):  # Without an answer, nothing more is excused.
@@ -212,8 +237,8 @@ class ClosingCheck:
                 self._report(note(vm, text))
         return ledger.surprises(consented)
 
-    def _consented_elsewhere(self) -> Iterator[str]:
-        """The stops that this operator has confirmed for other operations at the same time."""
+    def _list_consented_elsewhere(self) -> Iterator[str]:
+        """Yield the VMs whose stop this operator has confirmed for another operation meanwhile."""
         cluster = self._backend.cluster
         closed = self._journal.finished_entries(cluster)
         recent = (intent for intent, lines in closed if lines[-1].at >= self._began)
@@ -221,6 +246,6 @@ class ClosingCheck:
             yield from intent.consented
 
 
-def _resource(instance: str) -> str:
-    """The scheduler numbers the instances of a clone."""
+def _strip_instance(instance: str) -> str:
+    """Return the resource's id without the number that the scheduler gives a clone's instance."""
     return instance.partition(":")[0]

@@ -6,13 +6,12 @@ and the records that are left are reverted.
 
 from __future__ import annotations
 
-import time
 from collections.abc import AsyncIterator, Collection
-from contextlib import aclosing, asynccontextmanager
+from contextlib import asynccontextmanager
 
 from backends.aio.limits import stretch
 from backends.analysis.health.leftovers import advise_on_unreadable
-from backends.backend import Backend, ticking
+from backends.backend import Backend
 from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import Cluster
 from backends.model.consent import DEFAULT_TERMS, MigrationTerms
@@ -31,12 +30,14 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run, Supervision
 from backends.operations.states import (
     STUCK_AFTER_S,
+    TimeLimit,
     has_no_migration,
     is_busy,
     is_calm,
     list_stuck_migrations,
     require_vm,
     settled,
+    wait_for_pacemaker,
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.pacemaker.cib.overrides import as_records
@@ -45,7 +46,7 @@ BEGINS_WITHIN_S = 30.0
 """A migration that the scheduler wants, but an idle cluster has not begun by then, will not."""
 _ROUNDS = 4
 """A recovery, or the end of a hold, may cause further migrations."""
-_NONE = Safeguards()
+_NO_SAFEGUARDS = Safeguards()
 
 
 async def protect_permanently(run: Run) -> None:
@@ -67,7 +68,7 @@ async def supervise_again(run: Run) -> AsyncIterator[Run]:
     found = (each for _, each in run.journal.unfinished(run.cluster) if each.run == own.run)
     intent = next((each for each in found if isinstance(each, SupervisionIntent)), None)
     run = replace(run, terms=own.terms or _infer_terms(intent))
-    recalled = _NONE if intent is None else await _recall(run, intent)
+    recalled = _NO_SAFEGUARDS if intent is None else await _recall_safeguards(run, intent)
     async with supervise(run, recalled, winds_up=intent is None or own.run is None):
         yield run
 
@@ -80,7 +81,8 @@ def _infer_terms(intent: SupervisionIntent | None) -> MigrationTerms:
     return MigrationTerms(MigrationPolicy(bool(intent.protected), max_pause_ms, tune=False))
 
 
-async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
+async def _recall_safeguards(run: Run, intent: SupervisionIntent) -> Safeguards:
+    """Rebuild the safeguards of an interrupted operation from its journal entry."""
     protected = [each.vm for each in intent.protected]
     pauses_ms = dict.fromkeys(protected, DEFAULT_MAX_PAUSE_MS) | dict(intent.pauses_ms)
     vms = [name for name in pauses_ms if run.cluster.vm(name) is not None]
@@ -96,7 +98,7 @@ async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
 
 @asynccontextmanager
 async def supervise(
-    run: Run, recalled: Safeguards = _NONE, *, winds_up: bool = True
+    run: Run, recalled: Safeguards = _NO_SAFEGUARDS, *, winds_up: bool = True
 ) -> AsyncIterator[None]:
     """Run an operation within this context. Raises `WorkflowFailed` if a migration has failed.
 
@@ -118,13 +120,16 @@ async def supervise(
         except VmferryError as error:
             left += note_setbacks(error, run.cluster)
         vms = [each.vm for each in run.safeguards.vms]
-        if (steered := run.supervisor.list_setbacks()) and steered != known:
+        steered = run.supervisor.list_setbacks()
+        if steered and steered != known:
+            # A rescue has changed the state that the operation's own error describes.
             setbacks = [replace(each, is_past=True) for each in setbacks]
     if setbacks := [*steered, *setbacks, *left]:
         raise conclude(setbacks, run.cluster, vms).error
 
 
 def has_supervision_entry(run: Run) -> bool:
+    """Return whether the run has journaled which migrations it supervises."""
     return any(isinstance(entry.intent, SupervisionIntent) for entry in run.entries)
 
 
@@ -133,7 +138,7 @@ async def _wind_up(supervisor: Supervision) -> None:
     `WorkflowFailed` if any of them stays."""
     vms: set[str] = set()
     for _ in range(_ROUNDS):
-        run = _find_part(supervisor)
+        run = _find_supervising_run(supervisor)
         vms.update(each.vm for each in supervisor.safeguards.vms)
         vms.update(each.resource for each in run.records)
         await _wait_for_migrations(run.backend, vms)
@@ -141,24 +146,44 @@ async def _wind_up(supervisor: Supervision) -> None:
             await run.until(
                 lambda _: not _is_rescued_by_colleague(supervisor.run), within_s=STUCK_AFTER_S
             )
-        rescue = supervisor.recover_blocked if run.entries else supervisor.wait_for_rescues
-        if not await rescue() and not await _take_back(run):
+        if run.entries:
+            had_rescue = await supervisor.recover_blocked()
+        else:
+            had_rescue = await supervisor.wait_for_rescues()
+        if had_rescue:
+            continue
+        has_consequences = await _take_back(run)
+        if not has_consequences:
             break
     await _take_back(run)
-    if any(each.resource != each.cause for each in run.records):
+    has_holds = any(each.resource != each.cause for each in run.records)
+    if has_holds:
         # What speaks against the end of a hold may pass, and its node may be about to be fenced.
         await settled(run.backend, [vm.id for vm in run.cluster.vms])
         await run.until(is_calm, within_s=FENCED_WITHIN_S)
         await _take_back(run)
-    for record in (each for each in run.records if each.unreadable):
-        what = f"{record.resource} keeps {describe_settings(record)}"
-        raise WorkflowFailed(what, fix=advise_on_unreadable(record))
-    if left := [each for each in run.records if each.settings and _is_safeguard_left(each)]:
+    _require_all_reverted(run)
+    _close_entry(_find_supervising_run(supervisor))
+
+
+def _require_all_reverted(run: Run) -> None:
+    """Raise `WorkflowFailed` if a safeguard of this run is still set, or its record unreadable."""
+    for record in run.records:
+        if record.unreadable:
+            what = f"{record.resource} keeps {describe_settings(record)}"
+            raise WorkflowFailed(what, fix=advise_on_unreadable(record))
+    left = [each for each in run.records if each.settings and _is_safeguard_left(each)]
+    if left:
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
         raise WorkflowFailed(what, fix=fix)
-    run = _find_part(supervisor)
-    if run.entries and not any(needs_block(run.cluster, each.cause) for each in _old_records(run)):
+
+
+def _close_entry(run: Run) -> None:
+    """Close the supervision's entry, unless only it knows of a protection that is still needed."""
+    if run.entries and not any(
+        needs_block(run.cluster, each.cause) for each in _list_old_records(run)
+    ):
         run.entry.close("taken back")
 
 
@@ -169,7 +194,7 @@ def _is_rescued_by_colleague(run: Run) -> bool:
     return any(r.resource in own and r.run != run.life.run and not r.is_abandoned for r in guards)
 
 
-def _find_part(supervisor: Supervision) -> Run:
+def _find_supervising_run(supervisor: Supervision) -> Run:
     """Return the run with the entry of the supervision, if any. Other entries have been closed."""
     run = supervisor.run
     return run if has_supervision_entry(run) else replace(run, entries=())
@@ -183,38 +208,47 @@ def _is_safeguard_left(record: Record) -> bool:
 async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
     """Wait until none is running, and none of these VMs is about to migrate, as one does that
     returns after its move. Raises `WorkflowFailed` if Pacemaker does not answer."""
-    idle_since = stuck_since = time.monotonic()
-    async with aclosing(ticking(backend)) as states:
-        async for _ in states:
-            cluster = await backend.wait_for_answer(within_s=BEGINS_WITHIN_S)
-            if cluster.stale_pacemaker() is not None:
-                raise WorkflowFailed(
-                    "the settings for the migrations remain, since Pacemaker does not answer",
-                    fix="vmferry takes them back at its next start",
-                )
-            if is_busy(cluster):
-                idle_since = time.monotonic()
-            if not 0 < len(cluster.migrations) == len(list_stuck_migrations(cluster)):
-                stuck_since = time.monotonic()
-            elif time.monotonic() > stuck_since + stretch(STUCK_AFTER_S):
-                return
-            if cluster.migrations:
-                continue
-            is_due = any(
-                each.kind is ActionKind.MIGRATE and each.resource in vms and not each.is_blocked
-                for each in (await backend.simulate(()) if vms else ())
+    idle_limit = TimeLimit(stretch(BEGINS_WITHIN_S))
+    stuck_limit = TimeLimit(stretch(STUCK_AFTER_S))
+
+    async def have_ended(_: Cluster) -> bool:
+        cluster = await backend.wait_for_answer(within_s=BEGINS_WITHIN_S)
+        if cluster.stale_pacemaker() is not None:
+            raise WorkflowFailed(
+                "the settings for the migrations remain, since Pacemaker does not answer",
+                fix="vmferry takes them back at its next start",
             )
-            if not is_due or time.monotonic() > idle_since + stretch(BEGINS_WITHIN_S):
-                await backend.catch_up()
-                if has_no_migration(backend.cluster):
-                    return
+        if is_busy(cluster):
+            idle_limit.restart()
+        are_all_stuck = len(list_stuck_migrations(cluster)) == len(cluster.migrations)
+        if cluster.migrations and are_all_stuck:
+            return stuck_limit.is_over()  # Only a rescue ends these.
+        stuck_limit.restart()
+        if cluster.migrations:
+            return False
+        if await _is_migration_due(backend, vms) and not idle_limit.is_over():
+            return False
+        await backend.catch_up()  # One may have begun while the scheduler was being asked.
+        return has_no_migration(backend.cluster)
+
+    await wait_for_pacemaker(backend, have_ended, limits_silence=False)
+
+
+async def _is_migration_due(backend: Backend, vms: Collection[str]) -> bool:
+    """Return whether the scheduler would migrate one of these VMs now."""
+    if not vms:
+        return False
+    return any(
+        each.kind is ActionKind.MIGRATE and each.resource in vms and not each.is_blocked
+        for each in await backend.simulate(())
+    )
 
 
 async def _take_back(run: Run) -> bool:
     """Revert the records that are no longer needed, and return whether Pacemaker acts on that."""
 
     def list_spent(cluster: Cluster) -> list[Record]:
-        records = (*run.records, *_old_records(run))
+        records = (*run.records, *_list_old_records(run))
         return [each for each in records if not needs_block(cluster, each.cause)]
 
     if not list_spent(run.cluster):
@@ -225,22 +259,25 @@ async def _take_back(run: Run) -> bool:
     return bool(actions)
 
 
-def _old_records(run: Run) -> list[Record]:
+def _list_old_records(run: Run) -> list[Record]:
+    """Return as records the settings that an earlier release has noted only in the journal."""
     return as_records(
         each for entry in run.entries for note in entry.notes for each in note.blocked
     )
 
 
-async def _finish(run: Run, intent: SupervisionIntent) -> None:
-    async with supervise(run, await _recall(run, intent)):
+async def _finish_supervision(run: Run, intent: SupervisionIntent) -> None:
+    """Go on with an interrupted supervision, until its settings are reverted."""
+    async with supervise(run, await _recall_safeguards(run, intent)):
         pass
     run.say(Stage.DONE, "the settings for the migrations have been reverted")
 
 
-def _describe(intent: SupervisionIntent) -> str:
+def _describe_supervision(intent: SupervisionIntent) -> str:
+    """Say what is left to do for an interrupted supervision."""
     names = ", ".join(each.vm for each in intent.protected)
     return f"taking back the migration settings{f' of {names}' if names else ''}"
 
 
-SUPERVISE = OperationSpec(SupervisionIntent, _describe, _finish, Order.LAST)
+SUPERVISE = OperationSpec(SupervisionIntent, _describe_supervision, _finish_supervision, Order.LAST)
 """Last, so that what the others still migrate stays protected."""

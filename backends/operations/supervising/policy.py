@@ -21,22 +21,55 @@ from backends.operations.outcome import Claim
 from backends.operations.supervising.rescue.recovery import blocking_migration
 
 
+class State(Enum):
+    """Where a supervised VM is in the diagram."""
+
+    AT_REST = auto()
+    """It has no migration, and none has left anything to do."""
+    MIGRATING = auto()
+    """Its migration waits, copies memory, or switches over."""
+    GUARDING = auto()
+    """It migrates, and this operation has begun to put it into maintenance mode."""
+    GUARDED = auto()
+    """It migrates, and is held together with its dependents. A failure would stop no guest."""
+    PROBING = auto()
+    """Its migration is over. A rescue has it probed, and hands it back to Pacemaker."""
+    BLOCKED = auto()
+    """Its migration has failed, and `on-fail=block` keeps Pacemaker from stopping the guest."""
+    ARRIVED = auto()
+    """It rests on another node, and its data there has not been checked yet."""
+
+    @property
+    def has_guard(self) -> bool:
+        """Whether this operation guards the present migration, or has begun to."""
+        return self in (State.GUARDING, State.GUARDED)
+
+
 class Step(Enum):
+    """What the supervisor can do for a VM."""
+
     GUARD = auto()
     """Put the VM into maintenance mode until its copy has ended, probe it, and hand it back."""
     GUARD_AND_ABORT = auto()
+    """Like `GUARD`, but end the copy as soon as the VM is held."""
     ABORT = auto()
     """End libvirt's job. Only for a VM whose failure stops no guest."""
     RAISE_PAUSE = auto()
+    """Change for how long QEMU may pause the guest to switch over."""
     CHECK_REPLICA = auto()
+    """Ask DRBD whether the target has the newest data."""
     CHECK_GUEST = auto()
     """Find out whether the guest of a blocked VM has died."""
     RECOVER = auto()
+    """Hand a blocked VM back to Pacemaker, without a restart."""
     END_HOLDS = auto()
+    """End the holds for this VM's sake that keep another resource down."""
     SKIP_STOP = auto()
     """Finish a migration whose stop on the source waits for a blocked dependent."""
     CHECK_ARRIVAL = auto()
+    """Record what the migration took, and check the data on the target."""
     DONE = auto()
+    """Give the outcome to the move or evacuation that awaits it."""
 
 
 RESCUES = frozenset({Step.GUARD, Step.GUARD_AND_ABORT, Step.RECOVER})
@@ -46,9 +79,12 @@ BEFORE_OUTCOME = RESCUES | {Step.ABORT, Step.CHECK_ARRIVAL}
 
 
 class AbortCause(Enum):
+    """Why the supervisor gives a copy up."""
+
     TARGET_LOST = auto()
     STALE_REPLICA = auto()
     HOPELESS = auto()
+    """It has stalled, or would not finish in time."""
 
 
 class Copy(Struct, frozen=True):
@@ -56,21 +92,21 @@ class Copy(Struct, frozen=True):
 
     source: str
     pause_ms: int
+    """For how long QEMU may pause the guest to switch over."""
     stalled_s: float = 0.0
+    """For how long the copy has made no progress."""
     is_too_slow: bool = False
     stale_replica: str | None = None
-    is_given_up: bool = False
-    has_rescue: bool = False
-    """Whether this operation has begun to guard it."""
-    is_held: bool = False
-    """Whether that guard has put the VM and its dependents into maintenance mode."""
+    """Why the target's DRBD replica is not current, if that has been found."""
+    is_being_aborted: bool = False
 
 
 class Situation(Struct, frozen=True, kw_only=True):
-    """All that the choice depends on."""
+    """All that the choice of a VM's next step depends on."""
 
     cluster: Cluster
     vm: VM
+    state: State
     safeguard: Safeguard | None = None
     """`None` for a migration that somebody else has begun, or whose guest may be restarted."""
     claim: Claim | None = None
@@ -78,105 +114,173 @@ class Situation(Struct, frozen=True, kw_only=True):
     hazard: MoveOutcome | None = None
     """Why the end of the copy would restart the guest, as `hazards` has found."""
     quiet_s: float = 0.0
+    """For how long the VM has not changed, and the cluster has been idle."""
     has_futile_holds: bool = False
-    has_arrived: bool = False
-    """Whether the VM has come to rest on another node, and that has not been checked."""
+    """Whether a hold for this VM's sake keeps another resource down."""
     is_recovery_due: bool = False
     """Whether the guest has died, or the operation has no other migration left."""
-    is_taken: bool = False
+    belongs_to_another_operation: bool = False
     """Whether another running operation has a record on the VM."""
     running: Collection[Step] = ()
+    """The steps that have begun for this VM, and not ended."""
     resting: Collection[Step] = ()
     """The steps that have only just ended, and are not repeated yet."""
 
     @property
     def is_protected(self) -> bool:
+        """Whether the VM has `on-fail=block`, and this operation is to recover it after a
+        failure."""
         return bool(self.safeguard and self.safeguard.protect and self.vm.blocks_on_failure)
 
     @property
     def is_move(self) -> bool:
+        """Whether a move with its own constraint and journal entry awaits the outcome."""
         return self.claim is not None and self.claim.is_move
+
+    @property
+    def is_being_rescued(self) -> bool:
+        """Whether a step is running that puts the VM into maintenance mode."""
+        return not RESCUES.isdisjoint(self.running)
+
+    @property
+    def migration(self) -> Migration | None:
+        """The VM's migration, in any phase."""
+        return self.cluster.migration(self.vm.id)
 
 
 def next_step(now: Situation) -> Step | None:
     """Return the most urgent step that can begin; `None` to wait."""
     # A VM may need a second guard while its first rescue waits for it to migrate on.
-    blocked = {*now.running, *now.resting} - {Step.GUARD}
-    return next((step for step in _list_steps(now) if step not in blocked), None)
+    unavailable = {*now.running, *now.resting} - {Step.GUARD}
+    return next((step for step in _list_steps(now) if step not in unavailable), None)
 
 
 def _list_steps(now: Situation) -> Iterator[Step]:
-    cluster, vm, migration = now.cluster, now.vm, now.cluster.migration(now.vm.id)
-    dependents = now.safeguard.dependents if now.safeguard else ()
+    """Yield each step that the VM needs, the most urgent first."""
     if why_guard(now) is not None:
         yield Step.GUARD
     if now.has_futile_holds:
         yield Step.END_HOLDS
-    if migration is not None and migration.phase is Phase.COPYING:
-        if now.copy is not None and not now.copy.is_given_up:
-            yield from _steer_copy(now, now.copy, migration)
-    elif migration is not None and any(needs_block(cluster, each) for each in dependents):
-        yield Step.SKIP_STOP
-    if not BEFORE_OUTCOME.isdisjoint(now.running):
+    if now.migration is not None:
+        yield from _list_migration_steps(now, now.migration)
+    if BEFORE_OUTCOME.isdisjoint(now.running):
+        yield from _list_final_steps(now)
+
+
+def _list_migration_steps(now: Situation, migration: Migration) -> Iterator[Step]:
+    """Yield the steps that bring a running migration to its end."""
+    if migration.phase is not Phase.COPYING:
+        dependents = now.safeguard.dependents if now.safeguard else ()
+        if any(needs_block(now.cluster, each) for each in dependents):
+            yield Step.SKIP_STOP
         return
-    if now.is_protected and blocking_migration(vm) and (now.is_move or not now.is_taken):
-        yield Step.RECOVER if now.is_move or now.is_recovery_due else Step.CHECK_GUEST
-    if now.has_arrived:
-        yield Step.CHECK_ARRIVAL
-    if now.claim and now.claim.judge(cluster, vm, now.quiet_s) is not MoveOutcome.UNDERWAY:
+    if now.copy is None or now.copy.is_being_aborted:
+        return
+    cause = why_abort(now, now.copy, migration)
+    if cause is None:
+        if _needs_other_pause(now, now.copy, migration):
+            yield Step.RAISE_PAUSE
+        yield Step.CHECK_REPLICA
+    elif abort := _choose_abort(now, cause):
+        yield abort
+
+
+def _list_final_steps(now: Situation) -> Iterator[Step]:
+    """Yield the steps that follow the failure or the success of a migration."""
+    match now.state:
+        case State.ARRIVED:
+            yield Step.CHECK_ARRIVAL
+        case State.BLOCKED:
+            yield from _list_recovery_steps(now)
+        case State.MIGRATING | State.GUARDING | State.GUARDED if blocking_migration(now.vm):
+            # The history can show a failed migration beside one that has not ended.
+            yield from _list_recovery_steps(now)
+    if now.claim and now.claim.judge(now.cluster, now.vm, now.quiet_s) is not MoveOutcome.UNDERWAY:
         yield Step.DONE
 
 
-def why_guard(now: Situation) -> MoveOutcome | None:
-    """Return why the VM needs a guard now. Where a rescue is impossible, the plan has said so, and
-    the copy is left alone."""
-    vm, claim, migration = now.vm, now.claim, now.cluster.migration(now.vm.id)
-    if vm.maintenance or (now.copy and now.copy.has_rescue) or (now.is_taken and claim is None):
-        return None
-    hazard = now.hazard
-    if claim and claim.is_move and migration and migration.phase is Phase.COPYING:
-        if migration.target == claim.target and not is_preferred_on(vm, claim.target or ""):
-            hazard = MoveOutcome.DISTURBED if RESCUES.isdisjoint(now.running) else hazard
-        elif claim.reboots and hazard is MoveOutcome.ENDANGERED:
-            return None
-    return hazard if hazard and unprotected(now.cluster, vm) is None else None
-
-
-def _steer_copy(now: Situation, copy: Copy, migration: Migration) -> Iterator[Step]:
-    vm, cause = now.vm, why_abort(now, copy, migration)
-    if cause is None:
-        # QEMU counts the switch-over as a pass, so even an idle guest ends with a third one.
-        is_sent = migration.remaining_bytes == 0
-        if now.safeguard is not None and migration.iteration and not is_sent:
-            budget_ms = now.safeguard.max_pause_ms
-            if not allowed_pause_ms(vm, migration, budget_ms) <= copy.pause_ms <= budget_ms:
-                yield Step.RAISE_PAUSE
-        yield Step.CHECK_REPLICA
-    elif copy.has_rescue:
-        if copy.is_held:
-            yield Step.ABORT
-    elif vm.maintenance or _is_alone(now) or (cause is AbortCause.TARGET_LOST and now.is_protected):
-        yield Step.ABORT
+def _list_recovery_steps(now: Situation) -> Iterator[Step]:
+    """Yield the step for a VM that a failed migration has blocked, if it is this operation's."""
+    if not now.is_protected:
+        return  # The plan has not announced a recovery.
+    if now.belongs_to_another_operation and not now.is_move:
+        return
+    if now.is_move or now.is_recovery_due:
+        yield Step.RECOVER
     else:
-        yield Step.GUARD_AND_ABORT
+        yield Step.CHECK_GUEST  # While its guest runs, it can wait for the other copies.
+
+
+def why_guard(now: Situation) -> MoveOutcome | None:
+    """Return why the VM has to be put into maintenance mode now; `None` if it is left alone."""
+    if now.vm.maintenance or now.state.has_guard:
+        return None  # Already guarded, or about to be.
+    if now.belongs_to_another_operation and now.claim is None:
+        return None  # Two rescues would undo each other's holds.
+    hazard = _judge_hazard(now)
+    if hazard is None:
+        return None
+    if unprotected(now.cluster, now.vm) is not None:
+        return None  # A rescue is impossible, and the plan has said so.
+    return hazard
+
+
+def _judge_hazard(now: Situation) -> MoveOutcome | None:
+    """Return why the end of the copy would restart the guest against the operator's wish."""
+    claim, migration = now.claim, now.migration
+    if claim is None or not claim.is_move:
+        return now.hazard
+    if migration is None or migration.phase is not Phase.COPYING:
+        return now.hazard
+    if migration.target == claim.target and not is_preferred_on(now.vm, claim.target or ""):
+        # The move has lost its constraint. A rescue removes that itself.
+        return now.hazard if now.is_being_rescued else MoveOutcome.DISTURBED
+    if claim.reboots and now.hazard is MoveOutcome.ENDANGERED:
+        return None  # The operator has consented to the restart.
+    return now.hazard
+
+
+def _needs_other_pause(now: Situation, copy: Copy, migration: Migration) -> bool:
+    """Return whether the guest's allowed pause is too short for this pass, or over the budget."""
+    if now.safeguard is None or not migration.iteration:
+        return False
+    if migration.remaining_bytes == 0:
+        # QEMU counts the switch-over as a pass, so even an idle guest ends with a third one.
+        return False
+    budget_ms = now.safeguard.max_pause_ms
+    due_ms = allowed_pause_ms(now.vm, migration, budget_ms)
+    return copy.pause_ms < due_ms or copy.pause_ms > budget_ms
+
+
+def _choose_abort(now: Situation, cause: AbortCause) -> Step | None:
+    """Return the step that ends the copy without stopping a guest; `None` if that has to wait."""
+    if now.state is State.GUARDING:
+        return None  # Until all holds are set, the failure could stop a guest.
+    if now.state is State.GUARDED or now.vm.maintenance or _fails_harmlessly(now):
+        return Step.ABORT
+    if cause is AbortCause.TARGET_LOST and now.is_protected:
+        return Step.ABORT
+    return Step.GUARD_AND_ABORT
 
 
 def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | None:
-    """Return why the copy has to be given up. Only a partition with quorum can tell that the
-    target is lost. A copy that an operator has guarded may take as long as it needs."""
+    """Return why the copy has to be aborted; `None` if it may go on."""
     vm, target = now.vm, now.cluster.node(migration.target or "")
     if copy.stale_replica is not None:
         return AbortCause.STALE_REPLICA
     is_lost = target is not None and target.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
     if is_lost and now.cluster.quorum is not False:
-        return AbortCause.TARGET_LOST
-    if now.safeguard is None or (vm.maintenance and not copy.has_rescue):
+        return AbortCause.TARGET_LOST  # Only a partition with quorum can tell.
+    if now.safeguard is None:
         return None
-    timed = vm if _is_alone(now) else replace(vm, migrate_to_on_fail=None)
+    if vm.maintenance and not now.state.has_guard:
+        return None  # A copy that an operator has guarded may take as long as it needs.
+    # If its timeout would harm a dependent, the VM is judged as if it had no protection.
+    timed = vm if _fails_harmlessly(now) else replace(vm, migrate_to_on_fail=None)
     is_hopeless = copy.is_too_slow or must_abort(timed, migration, copy.stalled_s)
     return AbortCause.HOPELESS if is_hopeless else None
 
 
-def _is_alone(now: Situation) -> bool:
+def _fails_harmlessly(now: Situation) -> bool:
     """Return whether a failed copy would block this VM, and affect no other resource."""
     return now.is_protected and now.safeguard is not None and not now.safeguard.dependents

@@ -35,7 +35,7 @@ from backends.operations.supervising.journal import has_supervision_entry
 from backends.operations.supervising.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
 from backends.operations.supervising.replicas import ReplicaWatch
 from backends.operations.supervising.rescue.recovery import blocking_migration
-from backends.operations.supervising.vm import Pilot, Work
+from backends.operations.supervising.vm import SupervisedVM, Work
 
 REPORTS_EVERY_S = 30.0
 """After this long without a report, the operator is told what Pacemaker is doing."""
@@ -49,6 +49,7 @@ _RESTS_S = {
 }
 """The pauses between the repetitions of a step."""
 _AWAITED = BEFORE_OUTCOME | {Step.END_HOLDS, Step.SKIP_STOP}
+"""The steps that `wait_for_rescues` waits for."""
 _RECOVERIES = 2
 """A recovery may send VMs back, and these migrations can fail too."""
 
@@ -67,49 +68,62 @@ async def start_operation(
 
 
 class Supervisor:
-    """Implements `core.run.Supervision`."""
+    """Watches the migrations of one operation. Its parts know it as a `Supervision`."""
 
     def __init__(self, run: Run) -> None:
         self.run = replace(run, supervision=self, report=self._report)
-        self._tell, self._reported_at = run.report, time.monotonic()
         self.safeguards = Safeguards()
         self.edited: set[str] = set()
         self.caused: set[Action] = set()
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
-        self._pilots: dict[str, Pilot] = {}
+        """Keeps the journal entry of the supervision open."""
+        self._vms: dict[str, SupervisedVM] = {}
         self._observers: list[Callable[[Cluster], None]] = []
-        self._workers: dict[asyncio.Task[None], tuple[Pilot, Step]] = {}
-        self._rests_until: dict[tuple[str, Step], float] = {}
-        self._said: dict[tuple[str, Step | None], Progress] = {}
-        self._untracked, self._endangered = UntrackedCopies(), EndangeredCopies(run.backend)
+
+        self._untracked = UntrackedCopies()
+        self._endangered = EndangeredCopies(run.backend)
         self._dependents = NewDependents(run.backend)
-        self._replicas, self._silence = ReplicaWatch(run.backend), Silence()
+        self._replicas = ReplicaWatch(run.backend)
+        self._silence = Silence()
+
+        self._tell = run.report
+        self._reported_at = time.monotonic()
+        self._said: dict[tuple[str, Step | None], Progress] = {}
+        """The last report for each VM and step."""
+
+        self._workers: dict[asyncio.Task[None], tuple[SupervisedVM, Step]] = {}
+        self._rests_until: dict[tuple[str, Step], float] = {}
+        """When each step may be repeated for a VM."""
         self._question: asyncio.Task[None] | None = None
+        """The task that asks the scheduler about the running copies."""
         self._crash: BaseException | None = None
         self._is_stopped = False
-        self._loop = self._start(self._follow_states())
+        self._loop = self._start_task(self._follow_states())
 
     # For the parts of the operation
 
     @contextmanager
     def steering(self, run: Run, recalled: Safeguards) -> Iterator[None]:
-        outer = self.run, self.safeguards, self._pilots, self._entries
-        self.run, self.safeguards, self._pilots = run, recalled, {}
+        """Supervise only this run within the context. `recalled`: the safeguards that it had set
+        before an interruption."""
+        outer = self.run, self.safeguards, self._vms, self._entries
+        self.run, self.safeguards, self._vms = run, recalled, {}
         try:
             with ExitStack() as self._entries:
                 self.watch(each.vm for each in recalled.vms)
                 yield
         finally:
-            self.run, self.safeguards, self._pilots, self._entries = outer
+            self.run, self.safeguards, self._vms, self._entries = outer
 
     def add_safeguards(self, safeguards: Safeguards) -> None:
+        """Journal the safeguards of the next write, and steer its migrations by them."""
         known = {(each.vm, each.protect) for each in self.safeguards.vms}
         if new := [each for each in safeguards.vms if (each.vm, each.protect) not in known]:
-            self._journal(new)
+            self._journal_safeguards(new)
         self.safeguards = self.safeguards.updated(safeguards)
 
-    def _journal(self, safeguards: Sequence[Safeguard]) -> None:
+    def _journal_safeguards(self, safeguards: Sequence[Safeguard]) -> None:
         """Record which migrations a later run has to steer and recover, if this one is killed."""
         vms = [require_vm(self.run.cluster, each.vm) for each in safeguards if each.protect]
         protected = tuple(Evacuee(vm.id, None, False, calls(vm)) for vm in vms)
@@ -120,11 +134,12 @@ class Supervisor:
             return
         intent = SupervisionIntent(protected=protected, pauses_ms=pauses_ms)
         self.run = self._entries.enter_context(self.run.begin(intent))
-        for pilot in self._pilots.values():
-            pilot.run = self.run.about(pilot.vm)
+        for supervised in self._vms.values():
+            supervised.run = self.run.about(supervised.id)
 
     @contextmanager
     def observing(self, observer: Callable[[Cluster], None]) -> Iterator[None]:
+        """Call the observer with each cluster state within the context."""
         self._observers.append(observer)
         try:
             yield
@@ -132,27 +147,32 @@ class Supervisor:
             self._observers.remove(observer)
 
     def watch(self, vms: Iterable[str]) -> None:
+        """Supervise the migrations of these VMs too."""
         self._require_alive()
         for vm in filter(None, map(self.run.cluster.vm, vms)):
-            if vm.id not in self._pilots:
-                self._pilots[vm.id] = Pilot(self.run, vm, self._replicas)
+            if vm.id not in self._vms:
+                self._vms[vm.id] = SupervisedVM(self.run, vm, self._replicas)
         self._ask_scheduler()  # it has to know the state before a copy begins
 
     async def follow(self, run: Run, claim: Claim) -> Outcome:
+        """Report a migration's progress, and return its outcome. Raises `WorkflowFailed`."""
         vm = require_vm(run.cluster, claim.vm)
         self.watch([vm.id])
-        pilot = self._pilots[vm.id]
-        outcome = pilot.accept(run, claim)
+        supervised = self._vms[vm.id]
+        outcome = supervised.accept_claim(run, claim)
         if claim.is_move and any(note.stage == Stage.GUARDING for note in run.entry.notes):
-            self._work(pilot, Step.GUARD, pilot.begin_guard(vm, claim, MoveOutcome.DISTURBED))
+            # The move was interrupted during its guard.
+            guard = supervised.begin_guard(vm, claim, MoveOutcome.DISTURBED)
+            self._start_worker(supervised, Step.GUARD, guard)
         try:
-            self._decide()
+            self._begin_due_steps()
             return await outcome
         finally:
-            pilot.answer(MoveOutcome.UNDERWAY)
+            supervised.end_claim(MoveOutcome.UNDERWAY)
 
     async def wait_for_rescues(self) -> bool:
-        self._decide()
+        """Wait until no VM is being guarded or recovered, and return whether one was."""
+        self._begin_due_steps()
         had_rescue = False
         while due := {t: step for t, (_, step) in self._workers.items() if step in _AWAITED}:
             had_rescue |= not RESCUES.isdisjoint(due.values())
@@ -161,18 +181,21 @@ class Supervisor:
         return had_rescue
 
     async def recover_blocked(self) -> bool:
+        """Recover the protected VMs that are blocked, and return whether any was rescued."""
         had_rescue = await self.wait_for_rescues()
-        for pilot in [*self._pilots.values()] if self.run.entries else ():
-            vm = self.run.cluster.vm(pilot.vm)
-            if vm is not None and blocking_migration(vm) and pilot.recoveries < _RECOVERIES:
-                pilot.is_recovery_due = True
+        if not self.run.entries:
+            return had_rescue
+        for supervised in [*self._vms.values()]:
+            vm = self.run.cluster.vm(supervised.id)
+            if vm is not None and blocking_migration(vm) and supervised.recoveries < _RECOVERIES:
+                supervised.is_recovery_due = True
                 had_rescue |= await self.wait_for_rescues()
-                pilot.is_recovery_due = False
+                supervised.is_recovery_due = False
         return had_rescue
 
     def list_setbacks(self) -> list[Setback]:
-        pilots = self._pilots.values()
-        return [each for pilot in pilots for each in (*pilot.explain_abort(), *pilot.setbacks)]
+        """Return the failures of migrations that no outcome has reported."""
+        return [setback for vm in self._vms.values() for setback in vm.list_setbacks()]
 
     async def stop(self) -> None:
         """Cancel the loop and its workers. Migrations go on in the cluster."""
@@ -183,6 +206,7 @@ class Supervisor:
     # The loop
 
     async def _follow_states(self) -> None:
+        """Pass each cluster state to the observers, and begin the steps that it calls for."""
         async with aclosing(ticking(self.run.backend)) as states:
             async for cluster in states:
                 for observer in self._observers:
@@ -192,73 +216,101 @@ class Supervisor:
                 except WorkflowFailed as error:
                     self._end_claims(error)
                 self._ask_scheduler()
-                self._decide()
+                self._begin_due_steps()
                 if time.monotonic() > self._reported_at + REPORTS_EVERY_S:
                     self._report_wait(self.run.cluster)
 
-    def _decide(self, endangered: Collection[str] = ()) -> None:
-        """Begin each step that the newest state calls for."""
+    def _begin_due_steps(self, endangered: Collection[str] = ()) -> None:
+        """Begin each step that the newest state calls for. `endangered`: the VMs whose copies need
+        a guard, as the scheduler has just shown."""
+        if self._is_stopped:
+            return
         cluster = self.run.cluster
-        for pilot in () if self._is_stopped else [*self._pilots.values()]:
-            if (vm := cluster.vm(pilot.vm)) is None:
-                pilot.answer(WorkflowFailed(f"{pilot.vm} is no longer in the configuration"))
+        for supervised in [*self._vms.values()]:
+            if (vm := cluster.vm(supervised.id)) is None:
+                supervised.end_claim(
+                    WorkflowFailed(f"{supervised.id} is no longer in the configuration")
+                )
                 continue
-            if pilot.claim is not None and RESCUES.isdisjoint(self._list_running(pilot)):
+            running = self._list_running(supervised)
+            if supervised.claim is not None and RESCUES.isdisjoint(running):
                 ahead = self.safeguards.ahead_of(vm.id)
-                self._report_news(pilot, None, _describe(cluster, vm, pilot.claim.target, ahead))
+                progress = _describe_progress(cluster, vm, supervised.claim.target, ahead)
+                self._report_news(supervised, None, progress)
             if cluster.stale_pacemaker() is not None:
-                pilot.observe(cluster, vm)
-                continue
-            pilot.hazard = MoveOutcome.ENDANGERED if vm.id in endangered else None
+                supervised.observe(cluster, vm, running)
+                continue  # No step rests on an old state.
+            hazard = None
             if self._untracked.is_untracked(cluster, vm):
-                pilot.hazard = MoveOutcome.FORGOTTEN
-            while self._take_step(pilot, cluster, vm):
-                pass
+                hazard = MoveOutcome.FORGOTTEN
+            elif vm.id in endangered:
+                hazard = MoveOutcome.ENDANGERED
+            self._begin_steps_of(supervised, cluster, vm, hazard)
 
-    def _take_step(self, pilot: Pilot, cluster: Cluster, vm: VM) -> bool:
-        resting = [s for s in _RESTS_S if self._rests_until.get((vm.id, s), 0) > time.monotonic()]
-        seen = pilot.observe(cluster, vm)
-        now = replace(seen, running=self._list_running(pilot), resting=resting)
-        if (step := next_step(now)) is None or (work := pilot.begin(step, now)) is None:
-            return False
-        self._work(pilot, step, work)
-        return True
+    def _begin_steps_of(
+        self, supervised: SupervisedVM, cluster: Cluster, vm: VM, hazard: MoveOutcome | None
+    ) -> None:
+        """Begin steps for one VM until the policy has no further one."""
+        while True:
+            resting = self._list_resting(vm.id)
+            seen = supervised.observe(cluster, vm, self._list_running(supervised))
+            now = replace(seen, hazard=hazard, resting=resting)
+            step = next_step(now)
+            if step is None:
+                return
+            work = supervised.begin_step(step, now)
+            if work is None:
+                return
+            self._start_worker(supervised, step, work)
+            if step is Step.GUARD:
+                hazard = None  # One hazard gets one guard.
 
     def _ask_scheduler(self) -> None:
+        """Ask in the background which copies need a guard, unless that question is still open."""
+
         async def ask() -> None:
             asked = None
             while asked is not self.run.cluster and not self.run.cluster.stale_pacemaker():
                 asked = self.run.cluster
-                if endangered := await self._endangered.find([*self._pilots]):
-                    self._decide(endangered)
+                if endangered := await self._endangered.find([*self._vms]):
+                    self._begin_due_steps(endangered)
                 if exposed := await self._dependents.find(self.safeguards):
-                    self._decide(exposed)
+                    self._begin_due_steps(exposed)
 
-        if self._pilots and (self._question is None or self._question.done()):
-            self._question = self._start(ask())
+        if self._vms and (self._question is None or self._question.done()):
+            self._question = self._start_task(ask())
 
     # Workers
 
-    def _list_running(self, pilot: Pilot) -> list[Step]:
-        return [step for owner, step in self._workers.values() if owner is pilot]
+    def _list_running(self, supervised: SupervisedVM) -> list[Step]:
+        """Return the steps that have begun for this VM, and not ended."""
+        return [step for owner, step in self._workers.values() if owner is supervised]
 
-    def _work(self, pilot: Pilot, step: Step, work: Work) -> None:
+    def _list_resting(self, vm: str) -> list[Step]:
+        """Return the steps that have ended too recently to be repeated for this VM."""
+        now = time.monotonic()
+        return [step for step in _RESTS_S if self._rests_until.get((vm, step), 0) > now]
+
+    def _start_worker(self, supervised: SupervisedVM, step: Step, work: Work) -> None:
+        """Run a step as a task, which reports its error and then begins the next steps."""
+
         async def carry_out() -> None:
             try:
                 await work
             except VmferryError as error:
-                text = f"{pilot.vm}: {error.text}"
-                failure = Progress(pilot.vm, Stage.FOLLOWING, text, is_note=True)
-                self._report_news(pilot, step, failure)
+                text = f"{supervised.id}: {error.text}"
+                failure = Progress(supervised.id, Stage.FOLLOWING, text, is_note=True)
+                self._report_news(supervised, step, failure)
             del self._workers[task]
-            self._rests_until[pilot.vm, step] = time.monotonic() + _RESTS_S.get(step, 0)
-            self._decide()
+            self._rests_until[supervised.id, step] = time.monotonic() + _RESTS_S.get(step, 0)
+            self._begin_due_steps()
 
-        task = self._start(carry_out())
+        task = self._start_task(carry_out())
         task.add_done_callback(lambda _: work.close())  # in case it never began
-        self._workers[task] = pilot, step
+        self._workers[task] = supervised, step
 
-    def _start(self, work: Work) -> asyncio.Task[None]:
+    def _start_task(self, work: Work) -> asyncio.Task[None]:
+        """Start a task whose crash ends the operation."""
         task = asyncio.create_task(work)
         task.add_done_callback(self._notice_crash)
         return task
@@ -272,32 +324,39 @@ class Supervisor:
             self._end_claims(error)
 
     def _require_alive(self) -> None:
+        """Raise the error with which the loop or a worker has crashed, if any."""
         if self._crash is not None:
             raise self._crash
 
     def _end_claims(self, error: BaseException) -> None:
-        for pilot in self._pilots.values():
-            pilot.answer(error)
+        """Raise this error in each part of the operation that awaits a migration."""
+        for supervised in self._vms.values():
+            supervised.end_claim(error)
 
     # Reports
 
     def _report(self, progress: Progress) -> None:
+        """Pass a report on to the operator, and remember when."""
         self._reported_at = time.monotonic()
         self._tell(progress)
 
-    def _report_news(self, pilot: Pilot, step: Step | None, progress: Progress) -> None:
-        if self._said.get((pilot.vm, step)) != progress:
-            self._said[pilot.vm, step] = progress
-            pilot.part.report(progress)
+    def _report_news(self, supervised: SupervisedVM, step: Step | None, progress: Progress) -> None:
+        """Report this, unless it repeats the last report for the VM and the step."""
+        if self._said.get((supervised.id, step)) != progress:
+            self._said[supervised.id, step] = progress
+            supervised.claiming_run.report(progress)
 
     def _report_wait(self, cluster: Cluster) -> None:
+        """Tell the operator what Pacemaker is busy with, if anything."""
         if is_busy(cluster) and cluster.stale_pacemaker() is None:
             copies = [f"{each.vm} ({progress_text(each)})" for each in cluster.migrations]
             what = some_of(copies or sorted(cluster.busy_resources) or ["a fencing"])
             self._report(Progress("", Stage.FOLLOWING, f"Pacemaker is busy with {what}"))
 
 
-def _describe(cluster: Cluster, vm: VM, target: str | None, ahead: Collection[str]) -> Progress:
+def _describe_progress(
+    cluster: Cluster, vm: VM, target: str | None, ahead: Collection[str]
+) -> Progress:
     """Describe the migration of a VM, or that of the companion whose turn comes first."""
     migration = cluster.migration(vm.id)
     copies = [m for m in cluster.migrations if m.vm in ahead and m.phase is Phase.COPYING]

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Coroutine, Sequence
+from collections.abc import Collection, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any
+
+from msgspec import Struct
 
 from backends.analysis.moves.convergence import (
     CopyMeter,
@@ -16,9 +18,9 @@ from backends.analysis.moves.convergence import (
 )
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
-from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import Action
@@ -37,6 +39,7 @@ from backends.operations.supervising.policy import (
     AbortCause,
     Copy,
     Situation,
+    State,
     Step,
     why_abort,
     why_guard,
@@ -49,106 +52,184 @@ from backends.operations.supervising.rescue.location import finish_arrivals
 from backends.operations.supervising.rescue.recovery import blocking_migration, recover
 
 Work = Coroutine[Any, Any, None]
+"""What a step does in its own task."""
 
 
-class Pilot:
+class _Claimant(Struct, frozen=True):
+    """The part of the operation that awaits the outcome of a migration."""
+
+    run: Run
+    claim: Claim
+    outcome: asyncio.Future[Outcome]
+
+
+class _Abort(Struct, frozen=True):
+    """A copy that the supervisor has given up."""
+
+    target: str | None
+    explanation: VmferryError
+
+
+class _QuietTime:
+    """Measures for how long a VM has not changed in a cluster that answers and is idle."""
+
+    def __init__(self) -> None:
+        self._status: object = None
+        self._since = time.monotonic()
+
+    def reset(self) -> None:
+        """Count from the next cluster state."""
+        self._status = None
+
+    def measure_s(self, cluster: Cluster, vm: VM) -> float:
+        """Take a cluster state, and return the seconds since anything has happened."""
+        status = (vm.state, vm.nodes, vm.history)
+        if status != self._status or cluster.stale_pacemaker() or is_busy(cluster):
+            self._status = status
+            self._since = time.monotonic()
+        return time.monotonic() - self._since
+
+
+class SupervisedVM:
+    """One VM under supervision. `observe` and the steps move it from one `State` to the next."""
+
     def __init__(self, run: Run, vm: VM, replicas: ReplicaWatch) -> None:
-        self.vm, self.run = vm.id, run.about(vm.id)
-        self.claim: Claim | None = None
-        self.hazard: MoveOutcome | None = None
+        self.id = vm.id
+        self.run = run.about(vm.id)
         self.is_recovery_due = False
+        """Whether the VM, if it is blocked, must no longer wait for the other copies."""
         self.recoveries = 0
-        self.setbacks: list[Setback] = []
-        """The failures that no claim has received."""
+        """How often a recovery was tried that no move has awaited."""
+        self._state = State.AT_REST
         self._replicas = replicas
-        self._claimant: tuple[Run, asyncio.Future[Outcome]] | None = None
-        self._outcome = Outcome(vm.id, MoveOutcome.UNDERWAY)
-        self._source, self._calls = vm.node, calls(vm)
+        self._quiet = _QuietTime()
+
+        # The migration: where the VM has last rested, its history then, and the copy since.
+        self._source = vm.node
+        self._calls = calls(vm)
         self._copy: Copy | None = None
         self._meter: CopyMeter | None = None
-        self._aborted: tuple[str | None, VmferryError] | None = None
-        self._status: object = None
-        self._quiet_since = time.monotonic()
+
+        # What there is to report. A failure goes into the outcome of a move, or is a setback.
+        self._claimant: _Claimant | None = None
+        self._outcome = Outcome(vm.id, MoveOutcome.UNDERWAY)
+        self._setbacks: list[Setback] = []
+        self._last_abort: _Abort | None = None
 
     @property
     def _safeguard(self) -> Safeguard | None:
-        return self.run.safeguards.of(self.vm)
+        """The protection and tuning that this operation has given the VM's migration."""
+        return self.run.safeguards.of(self.id)
 
     # Claims
 
-    def accept(self, run: Run, claim: Claim) -> asyncio.Future[Outcome]:
-        """Return the future outcome of this migration. `run`: the part that awaits it."""
-        self.claim, self._claimant = claim, (run, asyncio.get_running_loop().create_future())
-        self._outcome, self._status = Outcome(self.vm, MoveOutcome.UNDERWAY), None
-        if claim.is_move:
-            self._source, self._calls = claim.source, claim.calls
-        return self._claimant[1]
-
-    def answer(self, end: MoveOutcome | BaseException) -> None:
-        """End the claim with its outcome, or with the error that prevents one."""
-        claimant, self.claim, self._claimant = self._claimant, None, None
-        if claimant is None or claimant[1].done():
-            return
-        if isinstance(end, MoveOutcome):
-            claimant[1].set_result(replace(self._outcome, end=end))
-        else:
-            claimant[1].set_exception(end)
+    @property
+    def claim(self) -> Claim | None:
+        """The migration that a move or an evacuation awaits, if any."""
+        return self._claimant.claim if self._claimant else None
 
     @property
-    def part(self) -> Run:
+    def claiming_run(self) -> Run:
         """The part of the operation that has claimed the VM; otherwise the whole."""
-        return self._claimant[0] if self._claimant else self.run
+        return self._claimant.run if self._claimant else self.run
 
-    def explain_abort(self) -> list[Setback]:
-        """Return why the copy was aborted, unless the VM has arrived all the same."""
-        vm = self.run.cluster.vm(self.vm)
-        if self._aborted is None or (vm is not None and vm.nodes == (self._aborted[0],)):
-            return []
-        return [Setback(self._aborted[1], {}, is_cause=True)]
+    def accept_claim(self, run: Run, claim: Claim) -> asyncio.Future[Outcome]:
+        """Return the future outcome of this migration. `run`: the part that awaits it."""
+        self._claimant = _Claimant(run, claim, asyncio.get_running_loop().create_future())
+        self._outcome = Outcome(self.id, MoveOutcome.UNDERWAY)
+        self._quiet.reset()
+        if claim.is_move:
+            self._source = claim.source
+            self._calls = claim.calls
+        return self._claimant.outcome
 
-    def _fail(self, error: VmferryError, *, is_claimed: bool) -> None:
+    def end_claim(self, end: MoveOutcome | BaseException) -> None:
+        """End the claim with its outcome, or with the error that prevents one."""
+        claimant = self._claimant
+        self._claimant = None
+        if claimant is None or claimant.outcome.done():
+            return
+        if isinstance(end, MoveOutcome):
+            claimant.outcome.set_result(replace(self._outcome, end=end))
+        else:
+            claimant.outcome.set_exception(end)
+
+    def list_setbacks(self) -> list[Setback]:
+        """Return why the copy was aborted, and the failures that no claim has received."""
+        abort = self._last_abort
+        if abort is None:
+            return [*self._setbacks]
+        vm = self.run.cluster.vm(self.id)
+        if vm is not None and vm.nodes == (abort.target,):
+            return [*self._setbacks]  # It has arrived in spite of the abort.
+        return [Setback(abort.explanation, {}, is_cause=True), *self._setbacks]
+
+    def _record_failure(self, error: VmferryError, *, is_claimed: bool) -> None:
+        """Keep an error for the outcome of the claim, or else as a setback of the operation."""
         if is_claimed:
             self._outcome = replace(self._outcome, failure=error)
         else:
-            self.setbacks += note_setbacks(error, self.run.cluster, self.vm)
+            self._setbacks += note_setbacks(error, self.run.cluster, self.id)
 
     # Observing
 
-    def observe(self, cluster: Cluster, vm: VM) -> Situation:
-        """Add this state to what is remembered, and return all that `next_step` depends on."""
-        migration, status = cluster.migration(vm.id), (vm.state, vm.nodes, vm.history)
-        if status != self._status or cluster.stale_pacemaker() or is_busy(cluster):
-            self._status, self._quiet_since = status, time.monotonic()
+    def observe(self, cluster: Cluster, vm: VM, running: Collection[Step]) -> Situation:
+        """Update the VM's state from that of the cluster, and return its situation. `running`: the
+        steps that have begun for it, and not ended."""
+        quiet_s = self._quiet.measure_s(cluster, vm)
+        migration = cluster.migration(vm.id)
         if migration is None or (self._copy and self._copy.source != migration.source):
-            self._copy = None
+            self._copy = None  # It has ended, and the next one needs a guard of its own.
+        if self._copy is None:
+            self._state = self._judge_state(vm, migration, running)
         if migration is not None and migration.phase is Phase.COPYING:
-            self._measure(vm, migration)
+            self._measure_copy(vm, migration)
         others = (r for r in cluster.records if r.resource == vm.id and r.run != self.run.life.run)
         return Situation(
             cluster=cluster,
             vm=vm,
+            state=self._state,
             safeguard=self._safeguard,
             claim=self.claim,
             copy=self._copy,
-            hazard=self.hazard,
-            quiet_s=time.monotonic() - self._quiet_since,
+            quiet_s=quiet_s,
             has_futile_holds=bool(self._list_futile_holds(cluster)),
-            has_arrived=migration is None and self._judge_arrival(vm) is not None,
             is_recovery_due=self.is_recovery_due,
-            is_taken=any(record.life is not Life.ABANDONED for record in others),
+            belongs_to_another_operation=any(each.life is not Life.ABANDONED for each in others),
+            running=running,
         )
 
-    def _measure(self, vm: VM, migration: Migration) -> None:
+    def _judge_state(self, vm: VM, migration: Migration | None, running: Collection[Step]) -> State:
+        """Return the state outside a known copy. During one, only `_enter_state` changes it."""
+        if migration is not None:
+            return State.MIGRATING
+        if not RESCUES.isdisjoint(running):
+            return State.PROBING
+        if blocking_migration(vm):
+            return State.BLOCKED
+        if self._judge_arrival(vm) is not None:
+            return State.ARRIVED
+        return State.AT_REST
+
+    def _enter_state(self, state: State) -> None:
+        """Record how far the guard of the copy has come, unless the copy has ended meanwhile."""
+        if self._copy is not None:
+            self._state = state
+
+    def _measure_copy(self, vm: VM, migration: Migration) -> None:
+        """Take the copy's progress, and note whether it has stalled or is too slow."""
         if self._copy is None or self._meter is None:
             planned = self._safeguard
             sizes = (planned.resident_bytes, planned.dirty_rate) if planned else (None, None)
             self._copy = Copy(migration.source, first_pause_ms(vm))
             self._meter = CopyMeter(vm, *sizes)
         self._meter.take(migration, self._copy.pause_ms)
-        self._note(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
+        self._update_copy(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 
-    def _note(self, **facts: Any) -> None:
-        self._copy = self._copy and replace(self._copy, **facts)
+    def _update_copy(self, **facts: Any) -> None:
+        """Replace fields of the remembered `Copy`, unless it has ended."""
+        if self._copy is not None:
+            self._copy = replace(self._copy, **facts)
 
     def _judge_arrival(self, vm: VM) -> MoveOutcome | None:
         """Return how the VM has come to another node; `None` unless it rests on one."""
@@ -160,8 +241,9 @@ class Pilot:
     def _list_futile_holds(self, cluster: Cluster) -> list[Hold]:
         """Return the holds for this VM's sake that keep something down. While the VM itself is in
         maintenance mode, its rescue needs them, and ends them."""
-        holds = list_held(r for r in self.run.records if r.resource != r.cause == self.vm)
-        if not holds or require_vm(cluster, self.vm).maintenance:
+        for_its_sake = (record for record in self.run.records if record.cause == self.id)
+        holds = list_held(record for record in for_its_sake if record.resource != self.id)
+        if not holds or require_vm(cluster, self.id).maintenance:
             return []
         return [
             hold
@@ -172,20 +254,15 @@ class Pilot:
 
     # Acting
 
-    def begin(self, step: Step, now: Situation) -> Work | None:
+    def begin_step(self, step: Step, now: Situation) -> Work | None:
         """Note that the step has begun, and return the work that it takes."""
-        vm, migration = now.vm, now.cluster.migration(self.vm)
+        vm, migration = now.vm, now.migration
         match step:
             case Step.GUARD:
-                claim = now.claim if RESCUES.isdisjoint(now.running) else None
+                claim = None if now.is_being_rescued else now.claim  # The first rescue has it.
                 return self.begin_guard(vm, claim, why_guard(now) or MoveOutcome.ENDANGERED)
             case Step.ABORT | Step.GUARD_AND_ABORT if migration and now.copy:
-                self._give_up(migration, now.copy, why_abort(now, now.copy, migration))
-                if step is Step.ABORT:
-                    return self._abort(vm, migration.source)
-                self._note(has_rescue=True)
-                protection = now.safeguard if now.is_protected else None
-                return self._guard_and_abort(vm, migration.source, protection)
+                return self._begin_abort(step, now, now.copy, migration)
             case Step.RAISE_PAUSE if migration and now.copy:
                 return self._raise_pause(vm, migration, now.copy.pause_ms)
             case Step.CHECK_REPLICA if migration:
@@ -196,87 +273,112 @@ class Pilot:
                 self.is_recovery_due = False
                 return self._recover(vm, is_move=now.is_move)
             case Step.END_HOLDS:
-                return self._end_holds()
+                return self._end_futile_holds()
             case Step.SKIP_STOP:
                 return finish_arrivals(self.run)
             case Step.CHECK_ARRIVAL:
                 return self._check_arrival(vm, is_move=now.is_move)
             case Step.DONE if now.claim:
-                self.answer(now.claim.judge(now.cluster, vm, now.quiet_s))
+                self.end_claim(now.claim.judge(now.cluster, vm, now.quiet_s))
         return None
 
     def begin_guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> Work:
         """Note that the copy is guarded, and return the work that this takes."""
-        self.hazard = None
-        self._note(has_rescue=True)
+        if not self._state.has_guard:
+            self._enter_state(State.GUARDING)
         beside = (each.id for each in self.run.cluster.vms if each != vm and failed_migration(each))
         self._outcome = replace(self._outcome, failed_beside=tuple(beside))
         return self._guard(vm, claim, hazard)
 
     async def _guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> None:
-        is_move, run = bool(claim and claim.is_move), self.part if claim else self.run
+        """Hold the VM until its copy has ended, and hand it back. A move then ends with
+        `hazard`."""
+        is_move = claim is not None and claim.is_move
+        run = self.claiming_run if claim else self.run
         try:
-            await guard_copy(run, vm, claim, lambda: self._note(has_rescue=True, is_held=True))
+            await guard_copy(run, vm, claim, on_held=lambda: self._enter_state(State.GUARDED))
         except VmferryError as error:
-            self._fail(error, is_claimed=is_move)
+            self._record_failure(error, is_claimed=is_move)
         if is_move:
-            self.answer(hazard)
+            self.end_claim(hazard)
+
+    def _begin_abort(self, step: Step, now: Situation, copy: Copy, migration: Migration) -> Work:
+        """Note that the copy is given up, and return the work that ends it."""
+        cause = why_abort(now, copy, migration)
+        self._update_copy(is_being_aborted=True)
+        # The failure makes Pacemaker plan anew, which may endanger any other copy.
+        self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
+        self._last_abort = _Abort(migration.target, self._word_abort(migration, copy, cause))
+        if step is Step.ABORT:
+            return self._abort(now.vm, migration.source)
+        self._enter_state(State.GUARDING)
+        protection = now.safeguard if now.is_protected else None
+        return self._guard_and_abort(now.vm, migration.source, protection)
 
     async def _abort(self, vm: VM, source: str) -> None:
+        """End libvirt's migration job on the source, without a guard."""
         try:
             await end_copy(self.run, vm, source)
         except VmferryError:
-            self._note(is_given_up=False)  # If the copy goes on, the step is chosen again.
+            self._update_copy(is_being_aborted=False)  # If it goes on, it is aborted again.
             raise
 
     async def _guard_and_abort(self, vm: VM, source: str, protection: Safeguard | None) -> None:
+        """Hold the VM, end its copy, and hand it back. After an error, allow another attempt."""
         try:
             await guard_and_abort(self.run, vm, source, protection)
         except VmferryError:
             is_held = require_vm(self.run.cluster, vm.id).maintenance
-            self._note(is_given_up=False, has_rescue=is_held, is_held=is_held)
+            self._enter_state(State.GUARDED if is_held else State.MIGRATING)
+            self._update_copy(is_being_aborted=False)
             raise
 
-    def _give_up(self, migration: Migration, copy: Copy, cause: AbortCause | None) -> None:
-        self._note(is_given_up=True)
-        # The failure makes Pacemaker plan anew, which may endanger any other copy.
-        self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
-        what, fix = f"the migration of {self.vm} was aborted, since", None
+    def _word_abort(
+        self, migration: Migration, copy: Copy, cause: AbortCause | None
+    ) -> WorkflowFailed:
+        """Return the error that tells the operator why the copy was aborted."""
+        aborted = f"the migration of {self.id} was aborted, since"
         if cause is AbortCause.STALE_REPLICA:
-            what, fix = f"{what} {copy.stale_replica}", "repair DRBD: see `vmferry doctor`"
-        elif cause is AbortCause.TARGET_LOST:
-            what = f"{what} {migration.target} had left the cluster"
-        else:
-            what, fix = explain_abort(migration, self._budget_ms)
-        self._aborted = migration.target, WorkflowFailed(what, fix=fix)
+            return WorkflowFailed(
+                f"{aborted} {copy.stale_replica}", fix="repair DRBD: see `vmferry doctor`"
+            )
+        if cause is AbortCause.TARGET_LOST:
+            return WorkflowFailed(f"{aborted} {migration.target} had left the cluster")
+        what, fix = explain_abort(migration, self._budget_ms)
+        return WorkflowFailed(what, fix=fix)
 
     @property
     def _budget_ms(self) -> int:
+        """The longest pause of the guest that the operator has allowed."""
         return self._safeguard.max_pause_ms if self._safeguard else DEFAULT_MAX_PAUSE_MS
 
     async def _raise_pause(self, vm: VM, migration: Migration, present_ms: int) -> None:
         """Allow the pause that is due, unless an operator has allowed a longer one meanwhile."""
         source, due_ms = migration.source, allowed_pause_ms(vm, migration, self._budget_ms)
-        self._note(pause_ms=due_ms)
+        self._update_copy(pause_ms=due_ms)
 
         def is_copying() -> bool:  # the end of the copy takes the domain on the source with it
             now = self.run.cluster.migration(vm.id)
             return now is not None and now.phase is Phase.COPYING
 
-        is_too_long = present_ms > self._budget_ms
-        if is_too_long or due_ms > (await read_pause_ms(self.run.backend, vm, source) or 0):
-            try:
-                if is_copying():
-                    command = commands.set_downtime(vm.domain or vm.id, source, due_ms)
-                    await self.run.on_node(command, Stage.FOLLOWING)
-            except CommandFailed:
-                if is_copying():
-                    raise
+        if present_ms <= self._budget_ms:
+            in_force_ms = await read_pause_ms(self.run.backend, vm, source) or 0
+            if in_force_ms >= due_ms:
+                return
+        if not is_copying():
+            return
+        try:
+            command = guest_commands.set_downtime(vm.domain or vm.id, source, due_ms)
+            await self.run.on_node(command, Stage.FOLLOWING)
+        except CommandFailed:
+            if is_copying():
+                raise
 
     async def _check_replica(self, migration: Migration) -> None:
+        """Ask DRBD about the target's replica, and note if that is stale."""
         if migration.target is not None:
-            why = await self._replicas.find_stale(self.vm, migration.source, migration.target)
-            self._note(stale_replica=why)
+            why = await self._replicas.find_stale(self.id, migration.source, migration.target)
+            self._update_copy(stale_replica=why)
 
     async def _check_guest(self, vm: VM) -> None:
         """Have a dead guest recovered at once. A running one waits for the other migrations."""
@@ -284,25 +386,29 @@ class Pilot:
             self.is_recovery_due = True
 
     async def _recover(self, vm: VM, *, is_move: bool) -> None:
+        """Hand the blocked VM back to Pacemaker, and keep its failure for the last line."""
         if (failed := blocking_migration(vm)) is None:
             return
         try:
-            error: VmferryError = await recover(self.part if is_move else self.run, vm, failed)
+            error: VmferryError = await recover(
+                self.claiming_run if is_move else self.run, vm, failed
+            )
         except VmferryError as raised:
             error = raised
         now = self.run.cluster.vm(vm.id)
         has_retried = runs_on_after_failure(vm) == failed.node and vm.id in self.run.safeguards.tied
         if is_move:
-            self._fail(error, is_claimed=True)
-            self.answer(MoveOutcome.BLOCKED)
+            self._record_failure(error, is_claimed=True)
+            self.end_claim(MoveOutcome.BLOCKED)
         elif has_retried and now and now.nodes == (failed.target,) and not now.maintenance:
             self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
         else:
             self.recoveries += 1
-            self.setbacks = [replace(each, is_past=True) for each in self.setbacks]
-            self._fail(error, is_claimed=False)
+            self._setbacks = [replace(each, is_past=True) for each in self._setbacks]
+            self._record_failure(error, is_claimed=False)
 
-    async def _end_holds(self) -> None:
+    async def _end_futile_holds(self) -> None:
+        """End the holds for this VM's sake that keep something down, if that harms no guest."""
         holds = self._list_futile_holds(self.run.cluster)
 
         async def check() -> Sequence[Action]:
@@ -328,7 +434,7 @@ class Pilot:
         if why is not None and not is_disconnected_anyway(run.cluster, source):
             what = f"{vm.id} has migrated to {target}, and may have old data there: {why}"
             fix = "check DRBD on both nodes before you reconnect them: see `vmferry doctor`"
-            self._fail(WorkflowFailed(what, fix=fix), is_claimed=is_move)
+            self._record_failure(WorkflowFailed(what, fix=fix), is_claimed=is_move)
         if end is MoveOutcome.MOVED:
             result = await record_result(run.backend, run.journal, vm, source, target)
             self._outcome = replace(self._outcome, result=result)

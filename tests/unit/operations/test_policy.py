@@ -11,7 +11,7 @@ from backends.model.replace import replace
 from backends.operations.checks.hold_release import Evidence, Go, Guard, Release, judge_release
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import Setback, conclude, note_setbacks
-from backends.operations.supervising.policy import Copy, Situation, Step, next_step
+from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
 from support.core.clusters import make_cluster, vm
 
 COPY, PROTECTED = Copy("alpha", 300), Safeguard("web1", 500, protect=True)
@@ -29,7 +29,10 @@ def copying(**facts):
     web1 = replace(vm("web1"), state=VMState.MIGRATING, **blocks)
     migration = Migration("web1", "alpha", "bravo", Phase.COPYING)
     cluster = replace(make_cluster(web1), migrations=(migration,), startup_probes=True)
-    return replace(Situation(cluster=cluster, vm=web1, safeguard=PROTECTED, copy=COPY), **facts)
+    return replace(
+        Situation(cluster=cluster, vm=web1, state=State.MIGRATING, safeguard=PROTECTED, copy=COPY),
+        **facts,
+    )
 
 
 @pytest.mark.parametrize(
@@ -38,16 +41,20 @@ def copying(**facts):
         ({}, Step.CHECK_REPLICA),
         ({"resting": [Step.CHECK_REPLICA]}, None),
         ({"hazard": MoveOutcome.ENDANGERED}, Step.GUARD),
-        ({"hazard": MoveOutcome.ENDANGERED, "is_taken": True}, Step.CHECK_REPLICA),
+        (
+            {"hazard": MoveOutcome.ENDANGERED, "belongs_to_another_operation": True},
+            Step.CHECK_REPLICA,
+        ),
+        ({"hazard": MoveOutcome.ENDANGERED, "state": State.GUARDING}, Step.CHECK_REPLICA),
         ({"copy": STALE}, Step.ABORT),
         ({"copy": STALE, "safeguard": None}, Step.GUARD_AND_ABORT),
         (
             {"copy": STALE, "safeguard": replace(PROTECTED, dependents=("db",))},
             Step.GUARD_AND_ABORT,
         ),
-        ({"copy": replace(STALE, has_rescue=True)}, None),
-        ({"copy": replace(STALE, has_rescue=True, is_held=True)}, Step.ABORT),
-        ({"copy": replace(STALE, is_given_up=True)}, None),
+        ({"copy": STALE, "state": State.GUARDING}, None),
+        ({"copy": STALE, "state": State.GUARDED}, Step.ABORT),
+        ({"copy": replace(STALE, is_being_aborted=True)}, None),
     ],
 )
 def test_next_step_during_a_copy(facts, step):

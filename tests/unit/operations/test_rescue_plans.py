@@ -7,7 +7,7 @@ from backends.model.cluster import Constraint, ConstraintKind, Phase
 from backends.model.commands import resource_commands
 from backends.model.record import TURN, Life, Setting
 from backends.operations.checks.safeguards import Safeguard
-from backends.operations.supervising.policy import Copy, Situation, Step, next_step
+from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
 from backends.operations.supervising.rescue.ending import RescueMode, list_removable
 from backends.operations.supervising.rescue.run import effective_mode, make_intent
 from support.operations.states import (
@@ -87,6 +87,10 @@ def test_copy_to_a_lost_target_is_aborted_bare_only_if_the_guest_survives_that(f
     cluster = with_node(migrating(**facts), "bravo", **UNCLEAN)
     safeguard = Safeguard("web1", 500, protect=True, dependents=("db",))
     now = Situation(
-        cluster=cluster, vm=cluster.vm("web1"), safeguard=safeguard, copy=Copy("alpha", 300)
+        cluster=cluster,
+        vm=cluster.vm("web1"),
+        state=State.MIGRATING,
+        safeguard=safeguard,
+        copy=Copy("alpha", 300),
     )
     assert next_step(now) is step
