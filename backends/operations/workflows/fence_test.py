@@ -120,13 +120,13 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     settings = await run_in_thread(parse_resource_settings, await backend.configuration())
     options = {RENAMED.get(each.name, each.name): each for each in settings.options}
     _require_no_panic(options.get("fence-reaction"))
-    survey, shutdown = await survey_nodes(backend, cluster), await ask_shutdown(backend, node)
+    survey = await survey_nodes(backend, cluster)
+    shutdown = await ask_shutdown(backend, node)
     if reason := "; ".join(shutdown.objections) or why_no_power_cut(survey.fencing, node):
         raise Refused(reason, where=node)
     await require_empty(backend, node)
-    others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
-    if not others:
-        raise Refused("no other node could fence it", where=node)
+    fence = power_commands.fence(node, _choose_fencing_node(cluster, node))
+
     start, sbd = shutdown.start, survey.sbd.get(node)
     if sbd is not None and sbd.disks and sbd.starts_only_clean:
         start = start or (power_commands.start_units(node, ["pacemaker"]),)
@@ -138,7 +138,15 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
-    return FenceTest(power_commands.fence(node, others[0]), start, warnings, shutdown.unchecked)
+    return FenceTest(fence, start, warnings, shutdown.unchecked)
+
+
+def _choose_fencing_node(cluster: Cluster, victim: str) -> str:
+    """Return another node in service, from which the fencing is requested. Raises `Refused`."""
+    for node in cluster.nodes:
+        if node.can_host and node.name != victim:
+            return node.name
+    raise Refused("no other node could fence it", where=victim)
 
 
 def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
@@ -290,17 +298,23 @@ async def last_fencings(backend: Backend, journal: Journal) -> dict[str, float |
     not known. What a device said before a test disproved it does not count."""
     cluster = backend.cluster
     notes = journal.notes(cluster)
-    false = _newest((note.node, note.at) for note in notes if note.stage == DISPROVEN)
+    disproven = _newest((note.node, note.at) for note in notes if note.stage == DISPROVEN)
     found = [(note.node, note.at) for note in notes if note.stage == PROVEN]
-    if isinstance(backend, HasHistory):
-        try:
-            await backend.record.ready()
-            events = await backend.record.fencings()
-        except VmferryError:
-            events = ()
-        found += [(each.node, each.at) for each in events if each.kind == "node-fenced"]
-    proven = _newest((node, at) for node, at in found if at > false.get(node or "", 0.0))
+    found += await _read_past_fencings(backend)
+    proven = _newest((node, at) for node, at in found if at > disproven.get(node or "", 0.0))
     return {node.name: proven.get(node.name) for node in cluster.nodes}
+
+
+async def _read_past_fencings(backend: Backend) -> list[tuple[str | None, float]]:
+    """Return the node and the time of each fencing in Pacemaker's records, if they can be read."""
+    if not isinstance(backend, HasHistory):
+        return []
+    try:
+        await backend.record.ready()
+        events = await backend.record.fencings()
+    except VmferryError:
+        return []
+    return [(each.node, each.at) for each in events if each.kind == "node-fenced"]
 
 
 def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:

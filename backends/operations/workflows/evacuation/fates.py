@@ -117,12 +117,17 @@ class EvacuationPlan(Struct, frozen=True):
     """The VMs of other nodes that are kept in place during the moves, with their nodes."""
 
     def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
-        """What the scheduler does. `standby`: whether the node is put into standby."""
+        """Return what the scheduler does. `standby`: whether the node is put into standby."""
         moved = {move.vm for move in self.moves if way is EvacuationWay.VM_BY_VM}
-        rest = (each for each in self.by_standby if standby and each.resource not in moved)
-        first = self.by_moves if moved else ()
-        last = self.by_clearing if moved and standby else ()
-        return tuple({each.what: each for each in (*first, *rest, *last)}.values())
+        actions: list[Action] = []
+        if moved:
+            actions += self.by_moves
+        if standby:
+            actions += (each for each in self.by_standby if each.resource not in moved)
+        if moved and standby:
+            actions += self.by_clearing
+        distinct = {each.what: each for each in actions}
+        return tuple(distinct.values())
 
     def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """The actions that are not the outcome of one of its VMs."""
@@ -200,13 +205,19 @@ class EvacuationPlan(Struct, frozen=True):
             if self.forbidding_standby(way):
                 return ()
             return (*self.protections, *_forgets(self.vms, way), standby)
-        back = tuple(leaving.clear for leaving in self.vms if leaving.target and leaving.clear)
-        ends = (allow_reboot or not self.interrupted(way)) and not self.forbidding_standby(way)
-        rest = [leaving for leaving in self.vms if leaving.target is None]
-        end = (*_forgets(rest, way), standby) if ends else ()
-        pin = [constraint_commands.pin(self.pins)] if self.pins else []
-        unpin = constraint_commands.unpin(self.pins)
-        return (*self.protections, *pin, *self._there(), *end, *back, *unpin)
+
+        due = list(self.protections)
+        if self.pins:
+            due.append(constraint_commands.pin(self.pins))
+        due += self._there()
+        are_stops_confirmed = allow_reboot or not self.interrupted(way)
+        if are_stops_confirmed and not self.forbidding_standby(way):
+            without_move = [each for each in self.vms if each.target is None]
+            due += _forgets(without_move, way)
+            due.append(standby)
+        due += (each.clear for each in self.vms if each.target and each.clear)
+        due += constraint_commands.unpin(self.pins)
+        return tuple(due)
 
     def _there(self) -> Iterator[Command]:
         """The commands for the live moves, in the batches that the queue would start."""
@@ -333,45 +344,61 @@ def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
 def _leaving(
     cluster: Cluster, node: str, vm: VM, action: Action | None, target: str | None
 ) -> EvacuatedVM:
-    fate, why = Outcome.STAY, "Pacemaker would leave it there"
-    failing = why_migration_fails(cluster, action) if action is not None else None
-    if failing is not None and vm.migrate_to_on_fail == "block":
-        why = f"its migration would fail, and it would stay there, blocked: {failing}"
-    elif failing is not None:
-        fate, why = Outcome.REBOOT, f"its migration would fail: {failing}"
-    elif action is not None and _fate(action) is Outcome.STOP:
-        obstacles = dict.fromkeys(each.reason for each in vm.obstacles if each.node != node)
-        fate, why = Outcome.STOP, "; ".join(obstacles) or action.reason or "no node can run it"
-    elif action is not None:
+    """Return the plan's entry for one VM. `action`: what a standby would do to it. `target`: where
+    a move would migrate it live."""
+    standby_target = None
+    if action is None:
+        fate, why = Outcome.STAY, _why_left_in_place(vm)
+    elif (failure := why_migration_fails(cluster, action)) is not None:
+        fate, why = _predict_failed_migration(vm, failure)
+    elif action.kind is ActionKind.STOP:
+        fate, why = Outcome.STOP, _why_stopped(vm, node, action)
+    else:
         fate = _fate(action)
         why = vm.live_migration.reason or action.reason or "the scheduler gives no reason"
-    elif not vm.managed:
-        why = "it is unmanaged"
-    elif vm.maintenance:
-        why = "it is in maintenance mode"
-    elif vm.failed:
-        why = f"it {state_text(vm)}"
+        standby_target = action.target
+
+    earlier_nodes = {op.node for op in vm.history if ran_on_before(vm, op.node)}
     return EvacuatedVM(
         vm=vm.id,
         is_elsewhere=node not in (vm.node, *vm.nodes),
         by_standby=fate,
-        standby_target=(
-            action.target
-            if action is not None and not failing and fate is not Outcome.STOP
-            else None
-        ),
+        standby_target=standby_target,
         target=target,
         why=None if fate is Outcome.LIVE else why,
         shutdown_limit_s=vm.shutdown_limit_s,
         clear=clear_command(vm, target) if target is not None else None,
         alone=needs_own_batch(vm),
-        stayed_on=tuple(sorted({op.node for op in vm.history if ran_on_before(vm, op.node)})),
+        stayed_on=tuple(sorted(earlier_nodes)),
     )
+
+
+def _why_left_in_place(vm: VM) -> str:
+    """Return why a standby of its node does nothing to this VM."""
+    if not vm.managed:
+        return "it is unmanaged"
+    if vm.maintenance:
+        return "it is in maintenance mode"
+    if vm.failed:
+        return f"it {state_text(vm)}"
+    return "Pacemaker would leave it there"
+
+
+def _predict_failed_migration(vm: VM, failure: str) -> tuple[Outcome, str]:
+    """Return what becomes of a VM whose migration is expected to fail, and the explanation."""
+    if vm.migrate_to_on_fail == "block":
+        why = f"its migration would fail, and it would stay there, blocked: {failure}"
+        return Outcome.STAY, why
+    return Outcome.REBOOT, f"its migration would fail: {failure}"
+
+
+def _why_stopped(vm: VM, node: str, stop: Action) -> str:
+    """Return why a standby of `node` stops the VM instead of moving it."""
+    obstacles = dict.fromkeys(each.reason for each in vm.obstacles if each.node != node)
+    return "; ".join(obstacles) or stop.reason or "no node can run it"
 
 
 def _fate(action: Action) -> Outcome:
     if action.kind is ActionKind.MIGRATE:
         return Outcome.LIVE
-    if action.kind is ActionKind.STOP:
-        return Outcome.STOP
     return Outcome.REBOOT if action.kind in INTERRUPTING else Outcome.STAY

@@ -135,22 +135,33 @@ class EmptyNode(Goal):
         """Yield a demand for each VM, or one for several if a move takes others along."""
         allowed = {vm: {preferred[vm]} if vm in preferred else set() for vm in vms}
         ties = [{vm} for vm in vms]
-        for verdict in (each for by_node in self._verdicts.values() for each in by_node.values()):
-            moved = {each.resource for each in verdict.actions}
-            if moved <= allowed.keys() and _only_migrates(verdict):
-                for vm in moved:
-                    allowed[vm].add(verdict.node)
-                if len({preferred.get(vm) for vm in moved} - {None}) < 2:
-                    ties.append(moved)
+        for moved, node in self._list_live_moves(set(vms)):
+            for vm in moved:
+                allowed[vm].add(node)
+            preferred_nodes = {preferred[vm] for vm in moved if vm in preferred}
+            if len(preferred_nodes) < 2:  # Otherwise the scheduler has shown that they can part.
+                ties.append(moved)
         for names in group_vms(ties):
-            chosen = [{self._edits.targets[vm]} for vm in names if vm in self._edits.targets]
-            nodes = set.intersection(*(allowed[vm] for vm in names), *chosen)
-            yield Demand(
-                tuple(require_vm(self._cluster, vm) for vm in names),
-                tuple(sorted(nodes)),
-                preferred.get(names[0]),
-                _CHOSEN if chosen else _LIVE,
-            )
+            nodes = set.intersection(*(allowed[vm] for vm in names))
+            yield self._make_demand(names, nodes, preferred.get(names[0]))
+
+    def _list_live_moves(self, vms: set[str]) -> Iterator[tuple[set[str], str]]:
+        """Yield the VMs and the target of each previewed move that only migrates some of `vms`."""
+        for by_node in self._verdicts.values():
+            for verdict in by_node.values():
+                moved = {each.resource for each in verdict.actions}
+                if moved <= vms and _only_migrates(verdict):
+                    yield moved, verdict.node
+
+    def _make_demand(self, vms: Sequence[str], nodes: set[str], preferred: str | None) -> Demand:
+        """Return the demand of VMs that move together. The operator's choices narrow `nodes`."""
+        chosen = [{self._edits.targets[vm]} for vm in vms if vm in self._edits.targets]
+        return Demand(
+            tuple(require_vm(self._cluster, vm) for vm in vms),
+            tuple(sorted(nodes.intersection(*chosen))),
+            preferred,
+            _CHOSEN if chosen else _LIVE,
+        )
 
     async def _place(self, demands: Sequence[Demand]) -> Placement:
         """Place these VMs, and leave room for those that only the standby moves."""

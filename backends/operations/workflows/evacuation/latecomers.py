@@ -26,11 +26,7 @@ async def find_latecomers(run: Run, intent: EvacuationIntent) -> list[Evacuee]:
     vms = [vm for vm in _list_unforeseen(run, intent) if not is_preferred_on(vm, intent.node)]
     if not vms:
         return []
-    targets = {
-        each.resource: each.target
-        for each in await _predict_standby(run, intent.node)
-        if each.kind is ActionKind.MIGRATE and each.target
-    }
+    targets = await _predict_live_targets(run, intent.node)
     moves = {vm.id: targets[vm.id] for vm in vms if vm.id in targets}
     if not moves:
         return []
@@ -55,6 +51,15 @@ async def require_safe_departure(run: Run, intent: EvacuationIntent) -> None:
 def _list_unforeseen(run: Run, intent: EvacuationIntent) -> list[VM]:
     foreseen = {each.vm for each in intent.evacuees} | {each.vm for each in run.forecasts}
     return [vm for vm in on_node(run.cluster, intent.node) if vm.id not in foreseen]
+
+
+async def _predict_live_targets(run: Run, node: str) -> dict[str, str]:
+    """Return the target of each VM that a standby of the node would migrate live."""
+    targets = {}
+    for action in await _predict_standby(run, node):
+        if action.kind is ActionKind.MIGRATE and action.target:
+            targets[action.resource] = action.target
+    return targets
 
 
 async def _predict_standby(run: Run, node: str) -> tuple[Action, ...]:

@@ -93,26 +93,44 @@ async def plan_evacuation(
         accepted = AcceptedMoves({}, (), {})
     else:
         accepted = await planner.plan(goal, trusted=await goal.find_candidates(wished))
-    targets = accepted.targets
-    pins, moves = await plan_pins(backend, node, accepted)
-    clearing: tuple[Action, ...] = ()
-    if pins or _may_end_elsewhere(cluster, node, targets, moves, standby):
-        later, clearing = await _predict_end(backend, node, targets, pins, moves)
-        unmoved = (each for each in later if each.resource not in targets)
-        standby = (*(each for each in standby if each.resource in targets), *unmoved)
-        clearing = (*(each for each in later if each.resource in targets), *clearing)
-    plan = make_evacuation_plan(cluster, node, standby, targets, moves, clearing)
-    plan = replace(plan, pins=pins)
+
+    plan = await _plan_around_moves(backend, cluster, node, accepted, standby)
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
     plan = with_misfits(adjust_evacuation(cluster, plan, report, time.time()), goal.misfits)
-    left_out = {
-        vm.id: "you left it out" for vm in on_node(cluster, node) if vm.id in edits.left_out
-    }
-    if staying := {**goal.explain_refused_edits(targets), **left_out}:
+
+    staying = goal.explain_refused_edits(accepted.targets)
+    for vm in on_node(cluster, node):
+        if vm.id in edits.left_out:
+            staying[vm.id] = "you left it out"
+    if staying:
         return with_risks(cluster, await _leave_behind(backend, plan, staying))
     return plan
+
+
+async def _plan_around_moves(
+    backend: Backend,
+    cluster: Cluster,
+    node: str,
+    accepted: AcceptedMoves,
+    standby: Sequence[Action],
+) -> EvacuationPlan:
+    """Return the plan with these moves, the pins that they need, and what follows them.
+    `standby`: what the scheduler would do at a standby without the moves."""
+    targets = accepted.targets
+    pins, moves = await plan_pins(backend, node, accepted)
+    clearing: tuple[Action, ...] = ()
+    if pins or _may_end_elsewhere(cluster, node, targets, moves, standby):
+        after_moves, clearing = await _predict_end(backend, node, targets, pins, moves)
+        # A VM with a move keeps the first prediction, which applies if that move is not made.
+        of_moved = [each for each in standby if each.resource in targets]
+        of_others = [each for each in after_moves if each.resource not in targets]
+        standby = (*of_moved, *of_others)
+        moved_again = [each for each in after_moves if each.resource in targets]
+        clearing = (*moved_again, *clearing)
+    plan = make_evacuation_plan(cluster, node, standby, targets, moves, clearing)
+    return replace(plan, pins=pins)
 
 
 def _may_end_elsewhere(
@@ -176,19 +194,18 @@ async def _leave_behind(
     planner = MovePlanner(backend, [constraint_commands.pin(plan.pins)] if plan.pins else [])
     accepted = await planner.plan(FixedTargets(targets, why_not))
     reasons = {**staying, **accepted.rejected}
-    vms = tuple(
-        replace(
-            each,
+
+    def keep_on_node(leaving: EvacuatedVM) -> EvacuatedVM:
+        return replace(
+            leaving,
             target=None,
             by_standby=Outcome.STAY,
             standby_target=None,
-            why=reasons[each.vm],
-            is_left_out=each.vm in staying and not each.overfills,
+            why=reasons[leaving.vm],
+            is_left_out=leaving.vm in staying and not leaving.overfills,
         )
-        if each.vm in reasons
-        else each
-        for each in plan.vms
-    )
+
+    vms = tuple(keep_on_node(each) if each.vm in reasons else each for each in plan.vms)
     pins = plan.pins if accepted.targets else {}
     return replace(plan, vms=vms, by_moves=accepted.actions, pins=pins)
 
@@ -261,16 +278,15 @@ def adjust_evacuation(
     stays, and keeps the node out of standby.
     """
     first_moved = sorted(plan.vms, key=lambda each: each.target is None)
-    placed = {
-        way: report.huge_pages.keep_fitting(
-            {each.vm: target for each in first_moved if (target := each.goes_to(way))}
-        )
-        for way in EvacuationWay
-    }
+    placed = {}
+    for way in EvacuationWay:
+        targets = {each.vm: target for each in first_moved if (target := each.goes_to(way))}
+        placed[way] = report.huge_pages.keep_fitting(targets)
     vms = tuple(_advised(cluster, plan.node, leaving, report, placed) for leaving in plan.vms)
-    age = age_in_words(report, now) if vms != plan.vms else None
-    plan = replace(plan, vms=vms, warnings=(*plan.warnings, *([age] if age else [])))
-    return with_risks(cluster, plan)
+    warnings = plan.warnings
+    if vms != plan.vms and (age := age_in_words(report, now)):
+        warnings += (age,)
+    return with_risks(cluster, replace(plan, vms=vms, warnings=warnings))
 
 
 def _advised(
@@ -283,9 +299,11 @@ def _advised(
     """Adjust one VM. `placed`: where the VMs that get their huge pages go, in each way."""
     if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
         leaving = replace(leaving, target=None)
-    for way in (EvacuationWay.STANDBY,) if leaving.target else EvacuationWay:
+    ways_without_move = [EvacuationWay.STANDBY] if leaving.target else list(EvacuationWay)
+    for way in ways_without_move:
         report = report.with_arrivals(leaving.vm, node, placed[way])
-    return _adjust_start(cluster, node, _adjust_standby(cluster, node, leaving, report), report)
+    leaving = _adjust_standby(cluster, node, leaving, report)
+    return _adjust_start(cluster, node, leaving, report)
 
 
 def _adjust_start(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:

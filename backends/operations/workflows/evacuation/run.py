@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator
 
 from backends.analysis.constraints import removable
 from backends.analysis.moves.outcome import is_preferred_on
@@ -90,40 +90,61 @@ class Evacuation:
         """
         if self._run.cluster.migrations:
             await self._run.wait_for_migrations()  # one may have begun while the plan was open
-        plan, way, cluster = self._plan, self._way, await self._run.backend.wait_for_answer()
-        if reason := objection(cluster, plan.node):
-            raise Refused(reason, where=plan.node)
-        forbidding = plan.forbidding_standby(way)
-        if forbidding and way is EvacuationWay.STANDBY:
-            raise Refused(describe_remaining(plan.node, forbidding), where=plan.node)
-        stopped = plan.interrupted(way)
-        if stopped and way is EvacuationWay.STANDBY and not self._allow_reboot:
-            raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
-        confirmed = stopped if self._allow_reboot else ()
+        plan, way = self._plan, self._way
+        cluster = await self._run.backend.wait_for_answer()
+        self._require_possible(cluster)
         await self._run.require_permission(plan.commands(way, allow_reboot=self._allow_reboot))
-        trips = ((vm, each.goes_to(way)) for each in plan.vms if (vm := cluster.vm(each.vm)))
-        evacuees = (
-            *(
-                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), self._list_removable(vm, to))
-                for vm, to in trips
-            ),
-            *_left_of_the_last(cluster, self._run.journal, plan),
-        )
-        staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
-        unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
-        staying += unmoved if staying else forbidding
+
+        evacuees = self._list_evacuees(cluster)
         intent = EvacuationIntent(node=plan.node, way=way.value, evacuees=evacuees)
         with self._run.begin(intent) as part, part.life.evacuating(plan.node):
-            await self._carry_out(part, intent, staying)
+            await self._carry_out(part, intent)
+
+    def _require_possible(self, cluster: Cluster) -> None:
+        """Raise `Refused` if the node cannot be evacuated now, or not in the chosen way."""
+        plan, way = self._plan, self._way
+        if reason := objection(cluster, plan.node):
+            raise Refused(reason, where=plan.node)
+        if way is EvacuationWay.VM_BY_VM:
+            return  # Unlike a standby, it can leave VMs behind.
+        if forbidding := plan.forbidding_standby(way):
+            raise Refused(describe_remaining(plan.node, forbidding), where=plan.node)
+        stopped = plan.interrupted(way)
+        if stopped and not self._allow_reboot:
+            raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
+
+    def _list_evacuees(self, cluster: Cluster) -> tuple[Evacuee, ...]:
+        """Return the VMs for the journal: those of the plan, and those that still have a
+        constraint from the node's last evacuation."""
+        confirmed = self._plan.interrupted(self._way) if self._allow_reboot else ()
+        evacuees = []
+        for planned in self._plan.vms:
+            vm = cluster.vm(planned.vm)
+            if vm is None:
+                continue  # It was deleted while the plan was open.
+            target = planned.goes_to(self._way)
+            removed = self._list_removable(vm, target)
+            evacuees.append(Evacuee(vm.id, target, vm.id in confirmed, calls(vm), removed))
+        evacuees += _left_of_the_last(cluster, self._run.journal, self._plan)
+        return tuple(evacuees)
+
+    def _list_staying(self) -> list[EvacuatedVM]:
+        """Return the VMs that the plan leaves in place if it has to do without the standby."""
+        plan, way = self._plan, self._way
+        unconfirmed = () if self._allow_reboot else plan.interrupted(way)
+        if not unconfirmed:
+            return list(plan.forbidding_standby(way))
+        spared = [each for each in plan.vms if each.vm in unconfirmed]
+        unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
+        return spared + unmoved
 
     def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
         if vm.node not in (None, self._plan.node):
             return ()  # A colleague has moved it while the plan was open, perhaps to that target.
         return removable(vm, target, self._run.bans)
 
-    async def _carry_out(
-        self, run: Run, intent: EvacuationIntent, staying: Sequence[EvacuatedVM]
-    ) -> None:
+    async def _carry_out(self, run: Run, intent: EvacuationIntent) -> None:
+        """Move the VMs, then put the node into standby unless some have to stay, and report."""
         node, queue = intent.node, self.queue
         residents = {vm.id for vm in on_node(run.cluster, node)}
         try:
@@ -134,27 +155,42 @@ class Evacuation:
         except VmferryError as failure:
             await give_up(run, intent, failure)
         await wait_for_copies(run, Stage.PREPARING)
-        remaining = still_there(run.cluster, node, staying)
-        arrivals = [
-            f"{vm.id} has migrated onto {node} to make room"
-            for vm in on_node(run.cluster, node)
-            if remaining and vm.id not in residents
-        ]
-        own = describe_remaining(node, [each for each in remaining if each.vm in residents])
-        stays = "; ".join(filter(None, (own, *arrivals)))
+
         # The standby's own check would miss these stops, because they come after it.
-        late = stopped_guests(run.cluster, self._plan.by_clearing)
-        if not stays and (unconfirmed := [each.vm for each in staying if each.vm in late]):
-            stays = f"a complete evacuation would stop {all_of(unconfirmed)}"
-        if queue is not None and queue.state.stopped is not None:
-            stays = describe_stopped_queue(run.cluster, node)
-        if stays:
-            await finish_partial(run, intent, stays)
+        late_stops = stopped_guests(run.cluster, self._plan.by_clearing)
+        if reason := self._why_no_standby(run.cluster, residents, late_stops):
+            await finish_partial(run, intent, reason)
             return
+
         if queue is not None:
             intent = await self._move_latecomers(run, intent)
         intent = await to_standby(run, intent, self._before_standby)
-        await _finish(run.allowing(intent.consented) if late else run, intent)
+        if late_stops:
+            run = run.allowing(intent.consented)
+        await _finish(run, intent)
+
+    def _why_no_standby(
+        self, cluster: Cluster, residents: Collection[str], late_stops: Collection[str]
+    ) -> str | None:
+        """Return why the node stays in service after the moves. `residents`: the VMs that were on
+        it before. `late_stops`: the guests that the removal of the constraints would stop."""
+        node = self._plan.node
+        if self.queue is not None and self.queue.state.stopped is not None:
+            return describe_stopped_queue(cluster, node)
+
+        staying = self._list_staying()
+        if remaining := still_there(cluster, node, staying):
+            reasons = []
+            if own := [each for each in remaining if each.vm in residents]:
+                reasons.append(describe_remaining(node, own))
+            for vm in on_node(cluster, node):
+                if vm.id not in residents:
+                    reasons.append(f"{vm.id} has migrated onto {node} to make room")
+            return "; ".join(reasons)
+
+        if unconfirmed := [each.vm for each in staying if each.vm in late_stops]:
+            return f"a complete evacuation would stop {all_of(unconfirmed)}"
+        return None
 
     async def _move_restarted(self, queue: MoveQueue) -> None:
         """Move the VMs that were stopped in their turn, and run on the node again. Like latecomers,

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
 from typing import NoReturn
 
 from backends.aio.limits import stretch
@@ -115,16 +115,14 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
     run.entry.close(f"given up: {cause.what}")
     node, cluster = intent.node, run.cluster
     held = _vms_with_move_constraint(run, intent)
-    stay = [vm.id for vm in on_node(cluster, node)]
-    known = cluster.node(node)
-    mode = "in standby" if known is not None and known.standby else "not in standby"
-    state = f"{node} is {mode}, and has {_names(stay) or 'nothing'} on it"
+    staying = ", ".join(vm.id for vm in on_node(cluster, node))
+    state = f"{_describe_standby(cluster, node)}, and has {staying or 'nothing'} on it"
     fixes = [cause.fix] if cause.fix else []
     fixes += describe_pins(run)
     if held:
         fixes.append(
-            f"the constraints of {_names(held)} remain, because these VMs would return without "
-            "them. To remove them: vmferry clear VM"
+            f"the constraints of {', '.join(held)} remain, because these VMs would return "
+            "without them. To remove them: vmferry clear VM"
         )
     raise WorkflowFailed(f"{state}; {cause.text}", where=node, fix="; ".join(fixes) or None)
 
@@ -143,7 +141,8 @@ async def follow(run: Run, intent: EvacuationIntent) -> list[Outcome]:
             return False
         active, known = active_resources(cluster, node), cluster.node(node)
         names = [r.id for r in active if r.managed and not (r.blocked or r.maintenance)]
-        if names and said != (said := some_of(names)):
+        if names and said != some_of(names):
+            said = some_of(names)
             run.say(Stage.FOLLOWING, f"waiting for the stop of {said}")
         return not names and (known is None or known.standby)
 
@@ -202,9 +201,11 @@ async def clear(run: Run, intent: EvacuationIntent, *, is_partial: bool = False)
     if find_pins(run):
         await _clear_pins(run, intent, is_partial=is_partial)
     vms = _vms_with_move_constraint(run, intent)
-    if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
-        for vm in vms:
-            await _remove_constraints(run, intent, [vm])
+    if vms:
+        was_refused = await _remove_constraints(run, intent, vms)
+        if was_refused and len(vms) > 1:
+            for vm in vms:  # Perhaps only one of them has to keep its constraint.
+                await _remove_constraints(run, intent, [vm])
     await wait_for_copies(run, Stage.CLEARING)
     if kept := _vms_with_move_constraint(run, intent):
         await _clear_returned(run, intent, kept)
@@ -261,7 +262,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         )
     except Refused as error:
         if len(vms) == 1:
-            text = f"the constraint of {_names(vms)} remains: {error.what}"
+            text = f"the constraint of {', '.join(vms)} remains: {error.what}"
             run.say(Stage.CLEARING, text, is_note=True)
         return True
     return False
@@ -270,18 +271,18 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
 def _vms_with_move_constraint(run: Run, intent: EvacuationIntent) -> list[str]:
     """The VMs that still have the constraint of their move, and are neither migrating nor
     blocked."""
-    return [
-        evacuee.vm
-        for evacuee in intent.evacuees
-        if (vm := run.cluster.vm(evacuee.vm)) is not None
-        and vm.state is not VMState.BLOCKED
-        and run.cluster.migration(vm.id) is None
-        and has_move_constraint(vm, evacuee.target)
-        and (
-            has_move_constraint(replace(vm, constraints=evacuee.removed), evacuee.target)
-            or _has_moved(run, vm.id)
-        )
-    ]
+    names = []
+    for evacuee in intent.evacuees:
+        vm = run.cluster.vm(evacuee.vm)
+        if vm is None or not has_move_constraint(vm, evacuee.target):
+            continue
+        if vm.state is VMState.BLOCKED or run.cluster.migration(vm.id) is not None:
+            continue
+        with_removable = replace(vm, constraints=evacuee.removed)
+        is_removal_planned = has_move_constraint(with_removable, evacuee.target)
+        if is_removal_planned or _has_moved(run, vm.id):  # Otherwise it is a colleague's.
+            names.append(evacuee.vm)
+    return names
 
 
 def _has_moved(run: Run, vm: str) -> bool:
@@ -291,26 +292,32 @@ def _has_moved(run: Run, vm: str) -> bool:
     version, of a login that may write no record, and of a VM that has been held since."""
     if any(each.resource == vm and each.prefers for each in run.records):
         return True
-    sent = (
-        move
-        for move, lines in run.journal.finished_entries(run.cluster)
-        if any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
-        if not any(isinstance(each, Closed) and each.end is End.NOT_MOVED for each in lines)
-    )
-    begun = (move for _, move in run.journal.unfinished(run.cluster))
-    return any(
-        isinstance(move, MoveIntent) and move.vm == vm and move.at >= run.entry.intent.at
-        for move in chain(begun, sent)
-    )
+
+    def is_own_move(intent: object) -> bool:
+        if not isinstance(intent, MoveIntent):
+            return False
+        return intent.vm == vm and intent.at >= run.entry.intent.at
+
+    finished = run.journal.finished_entries(run.cluster)
+    if any(is_own_move(intent) for _, intent in run.journal.unfinished(run.cluster)):
+        return True
+    return any(_was_move_sent(lines) and is_own_move(intent) for intent, lines in finished)
+
+
+def _was_move_sent(lines: Collection[object]) -> bool:
+    """Return whether a journal entry has sent its move, and has not ended as "not moved"."""
+    if any(isinstance(each, Closed) and each.end is End.NOT_MOVED for each in lines):
+        return False
+    return any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
 
 
 def moved_by(run: Run, intent: EvacuationIntent) -> bool:
     """Whether any VM has left the node since the evacuation began, or is kept away by a
     constraint."""
     vms = filter(None, (run.cluster.vm(evacuee.vm) for evacuee in intent.evacuees))
-    return any(intent.node not in vm.nodes for vm in vms) or bool(
-        _vms_with_move_constraint(run, intent)
-    )
+    if any(intent.node not in vm.nodes for vm in vms):
+        return True
+    return bool(_vms_with_move_constraint(run, intent))
 
 
 def has_move_constraint(vm: VM, target: str | None) -> bool:
@@ -318,58 +325,98 @@ def has_move_constraint(vm: VM, target: str | None) -> bool:
     return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)
 
 
+@dataclass
+class _Tally:
+    """What has become of the VMs of an evacuation."""
+
+    moved: list[str] = field(default_factory=list)
+    """The VMs that have migrated live."""
+    restarted: list[str] = field(default_factory=list)
+    """The VMs that were restarted or stopped with the operator's consent."""
+    disabled: list[str] = field(default_factory=list)
+    """The VMs that somebody else has stopped."""
+    problems: list[str] = field(default_factory=list)
+    """A clause for each VM that has not ended as the operator confirmed."""
+
+    def add_vm(self, node: str, evacuee: Evacuee, vm: VM, *, was_rebooted: bool) -> None:
+        """Count a VM that had to leave `node`. `was_rebooted`: the supervisor saw a restart."""
+        if node in vm.nodes or vm.node == node:
+            self.problems.append(f"{vm.id} stays on it ({_state(vm)})")
+        elif vm.node is None:
+            self._add_stopped_vm(evacuee, vm)
+        elif evacuee.reboot and (was_rebooted or was_started(evacuee.calls, vm)):
+            self.restarted.append(vm.id)  # That may have come only with the end of its pin.
+        elif was_rebooted:
+            self.problems.append(f"{vm.id} was restarted on {vm.node}")
+        elif set(calls(vm)) - set(evacuee.calls):
+            # A VM without new operations was moved earlier, and is only here for its constraint.
+            self.moved.append(vm.id)
+
+    def _add_stopped_vm(self, evacuee: Evacuee, vm: VM) -> None:
+        """Count a VM that runs on no node."""
+        if vm.is_disabled:
+            self.disabled.append(vm.id)
+        elif evacuee.reboot:
+            self.restarted.append(f"{vm.id} {state_text(vm)}")
+        else:
+            self.problems.append(f"{vm.id} {state_text(vm)}")
+
+    def describe_success(self) -> str:
+        """Say how many VMs have migrated, and which were restarted or stopped."""
+        results = []
+        if self.moved or not self.restarted:
+            results.append(f"{len(self.moved)} moved live")
+        if self.restarted:
+            results.append(f"{', '.join(self.restarted)} restarted, as confirmed")
+        if self.disabled:
+            results.append(f"{', '.join(self.disabled)} stopped by somebody else")
+        return "; ".join(results)
+
+
 def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outcome]) -> None:
     """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
     was confirmed."""
     cluster, node = run.cluster, intent.node
     rebooted = {each.vm for each in outcomes if each.end is MoveOutcome.REBOOTED}
-    moved: list[str] = []
-    restarted: list[str] = []
-    disabled: list[str] = []
-    wrong: list[str] = []
+    tally = _Tally()
     for evacuee in intent.evacuees:
-        vm = cluster.vm(evacuee.vm)
-        if vm is None:
-            continue
-        if node in vm.nodes or vm.node == node:
-            wrong.append(f"{vm.id} stays on it ({_state(vm)})")
-        elif vm.node is None and vm.is_disabled:
-            disabled.append(vm.id)
-        elif vm.node is None:
-            words = f"{vm.id} {state_text(vm)}"
-            (restarted if evacuee.reboot else wrong).append(words)
-        elif evacuee.reboot and was_started(evacuee.calls, vm):
-            restarted.append(vm.id)  # That may have come only with the end of its pin.
-        elif vm.id not in rebooted:
-            # One that an earlier evacuation moved is only here for its constraint.
-            if not set(calls(vm)) <= set(evacuee.calls):
-                moved.append(vm.id)
-        elif evacuee.reboot:
-            restarted.append(vm.id)
-        else:
-            wrong.append(f"{vm.id} was restarted on {vm.node}")
-    wrong += [
-        f"{vm.id} is on it now ({_state(vm)})"
-        for vm in on_node(cluster, node)
-        if vm.id not in {evacuee.vm for evacuee in intent.evacuees}
-    ]
-    wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(run, intent)]
-    guarded = (r.resource for r in run.records if r.maintenance and r.cause == r.resource)
-    wrong += [f"{vm} stays in maintenance mode" for vm in guarded]
-    wrong += describe_pins(run)
-    wrong += describe_leftovers(cluster, node)
+        if vm := cluster.vm(evacuee.vm):
+            tally.add_vm(node, evacuee, vm, was_rebooted=vm.id in rebooted)
+    problems = "; ".join((*tally.problems, *_describe_loose_ends(run, intent)))
+
+    run.entry.close(problems or "empty")
+    state = _describe_standby(cluster, node)
+    if problems:
+        raise WorkflowFailed(f"{state}, but {problems}", where=node)
+    run.say(Stage.DONE, f"{state} and empty: {tally.describe_success()}")
+
+
+def _describe_loose_ends(run: Run, intent: EvacuationIntent) -> Iterator[str]:
+    """Yield what is wrong besides the planned VMs' places: anything else on the node, temporary
+    settings that remain, and the loss of the node."""
+    cluster, node = run.cluster, intent.node
+    planned = {evacuee.vm for evacuee in intent.evacuees}
+    for vm in on_node(cluster, node):
+        if vm.id not in planned:
+            yield f"{vm.id} is on it now ({_state(vm)})"
+    for name in _vms_with_move_constraint(run, intent):
+        yield f"the constraint of {name} remains"
+    for record in run.records:
+        if record.maintenance and record.cause == record.resource:
+            yield f"{record.resource} stays in maintenance mode"
+    yield from describe_pins(run)
+    yield from describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:
-        wrong.append(f"{node} was lost or fenced meanwhile")
-    run.entry.close("; ".join(wrong) or "empty")
-    place = f"{node} is {'in standby' if known and known.standby else 'not in standby'}"
-    if wrong:
-        raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
-    results = [f"{len(moved)} moved live"] if moved or not restarted else []
-    results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
-    results += [f"{_names(disabled)} stopped by somebody else"] if disabled else []
-    text = f"{place} and empty: {'; '.join(results)}"
-    run.say(Stage.DONE, text)
+        yield f"{node} was lost or fenced meanwhile"
+
+
+def _describe_standby(cluster: Cluster, name: str) -> str:
+    """Say whether the node is in standby."""
+    node = cluster.node(name)
+    if node is not None and node.standby:
+        return f"{name} is in standby"
+    return f"{name} is not in standby"
 
 
 def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
@@ -381,10 +428,6 @@ def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
 
 def _state(vm: VM) -> str:
     return "unmanaged" if not vm.managed else vm.state.value
-
-
-def _names(names: Collection[str]) -> str:
-    return ", ".join(names)
 
 
 def still_there(
@@ -412,7 +455,7 @@ def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
         vm.id for vm in cluster.vms if vm.id in targets and has_move_constraint(vm, targets[vm.id])
     ]
     if len(held) > 1:
-        return f"; the constraints of {_names(held)} remain, so that they do not move back"
+        return f"; the constraints of {', '.join(held)} remain, so that they do not move back"
     return f"; the constraint of {held[0]} remains, so that it does not move back" if held else ""
 
 
@@ -421,16 +464,15 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
     The node does not go into standby."""
     await clear(run, intent, is_partial=True)
     cluster, node = run.cluster, intent.node
-    gone = {
-        vm.id: each.target
-        for each in intent.evacuees
-        if (vm := cluster.vm(each.vm))
-        and vm.node
-        and each.target
-        and node not in (vm.node, *vm.nodes)
-    }
-    known = "; ".join((describe_kept(cluster, gone), *describe_pins(run)))
+    gone = {}
+    for evacuee in intent.evacuees:
+        vm = cluster.vm(evacuee.vm)
+        if vm is None or not vm.node or not evacuee.target:
+            continue
+        if node not in (vm.node, *vm.nodes):
+            gone[vm.id] = evacuee.target
+    constraints = "; ".join((describe_kept(cluster, gone), *describe_pins(run)))
     state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
     run.entry.close(f"left behind: {stays}")
-    text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"
+    text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{constraints}"
     run.say(Stage.DONE, text, partial=True)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from backends.analysis.moves.estimate import (
     AUTO_CONVERGE,
     estimate_total_s,
@@ -31,22 +29,20 @@ async def choose_at_once(context: Context, plan: EvacuationPlan) -> int:
         return plan.at_once
     for width in range(min(MOST_AT_ONCE, len(together)), plan.at_once, -1):
         found = await estimate_migrations(backend, context.journal, trips, context.policy, width)
-        wide_s, usual_s = (estimate_total_s(found, alone, each) for each in (width, plan.at_once))
-        if wide_s and usual_s and wide_s < usual_s and _is_bearable(together, found):
+        wide_s = estimate_total_s(found, alone, width)
+        usual_s = estimate_total_s(found, alone, plan.at_once)
+        saves_time = wide_s and usual_s and wide_s < usual_s
+        by_vm = {each.vm: each for each in found}
+        if saves_time and all(_finishes_without_tuning(vm, by_vm[vm.id]) for vm in together):
             return width
     return plan.at_once
 
 
-def _is_bearable(vms: Sequence[VM], estimates: Sequence[Estimate]) -> bool:
-    """Whether each of these copies finishes even in the worst case, unthrottled and within the VM's
-    own timeout."""
-    by_vm = {each.vm: each for each in estimates}
-    return all(
-        (estimate := by_vm[vm.id]).finishes
-        and estimate.worst is not None
-        and not estimate.worst.stalls
-        and vm.migrate_to_timeout_s is not None
-        and fit_timeout_s(vm, estimate) is None
-        and AUTO_CONVERGE not in fit_options(vm, estimate)
-        for vm in vms
-    )
+def _finishes_without_tuning(vm: VM, estimate: Estimate) -> bool:
+    """Return whether the migration finishes even in the worst case, unthrottled and within the
+    VM's own timeout."""
+    if not estimate.finishes or estimate.worst is None or estimate.worst.stalls:
+        return False
+    if vm.migrate_to_timeout_s is None or fit_timeout_s(vm, estimate) is not None:
+        return False
+    return AUTO_CONVERGE not in fit_options(vm, estimate)

@@ -32,7 +32,9 @@ async def boot_id(backend: Backend, node: str) -> str | None:
     """What the kernel of the node draws at each boot; `None` if the node does not answer."""
     facts = await backend.collect(node, [BOOT_ID])
     output = facts.outputs.get(BOOT_ID.name, ProbeResult())
-    return output.stdout.strip() or None if output.ok else None
+    if not output.ok:
+        return None
+    return output.stdout.strip() or None
 
 
 async def require_boot_id(backend: Backend, node: str) -> str:

@@ -67,10 +67,12 @@ def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
 def list_off(cluster: Cluster, reboot: RollingReboot, noted: Sequence[Note]) -> tuple[str, ...]:
     """Return the VMs that the current turn has shut down, and that nobody has started since."""
     done = {note.node for note in noted if note.stage == Mark.DONE}
-    turns = (note for note in noted if note.stage == Mark.BEGUN and note.node not in done)
-    own = {vm for note in turns for vm, home in note.places if home == note.node}
-    vms = (cluster.vm(name) for name in reboot.shut_down if name in own)
-    return tuple(vm.id for vm in vms if vm is not None and vm.node is None and vm.is_disabled)
+    residents: set[str] = set()
+    for note in noted:
+        if note.stage == Mark.BEGUN and note.node not in done:
+            residents.update(vm for vm, home in note.places if home == note.node)
+    off = {vm.id for vm in cluster.vms if vm.node is None and vm.is_disabled}
+    return tuple(name for name in reboot.shut_down if name in residents & off)
 
 
 def read_notes(path: Path) -> tuple[Note, ...]:
@@ -105,21 +107,14 @@ def standing(cluster: Cluster, entry: JournalEntry) -> str:
 
 def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
     """Describe the node whose turn it is, and name those before and after it."""
-    reboot = reboot_of(entry)
-    done = [node for node in reboot.nodes if notes(entry, Mark.DONE, node)]
-    begun = [n for n in reboot.nodes if n not in done and notes(entry, Mark.BEGUN, n)]
-    waiting = [node for node in reboot.nodes if node not in (*done, *begun)]
-    parts = []
-    for name in begun:
-        if cluster.stale_pacemaker() is not None:
-            parts.append(f"the state of {name} is not known")
-            continue
-        known = cluster.node(name)
-        state = node_state_text(known.state) if known is not None else "gone"
-        here = some_of([vm.id for vm in on_node(cluster, name)])
-        parts.append(f"{name} is {state}{here and f', with {here} on it'}")
-        if find_update_mark(entry.notes, name) is Mark.UPDATING:
-            parts.append("its update may still be running")
+    parts, done, waiting = [], [], []
+    for node in reboot_of(entry).nodes:
+        if notes(entry, Mark.DONE, node):
+            done.append(node)
+        elif notes(entry, Mark.BEGUN, node):
+            parts.append(_describe_current_node(cluster, entry, node))
+        else:
+            waiting.append(node)
     if done:
         parts.append(f"{name_with_verb(done)} done")
     if waiting:
@@ -127,16 +122,43 @@ def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
     return "; ".join(parts)
 
 
+def _describe_current_node(cluster: Cluster, entry: JournalEntry, name: str) -> str:
+    """Describe the state, the VMs and the update of the node whose turn has begun."""
+    if cluster.stale_pacemaker() is not None:
+        return f"the state of {name} is not known"
+    node = cluster.node(name)
+    state = node_state_text(node.state) if node is not None else "gone"
+    text = f"{name} is {state}"
+    if vms := some_of([vm.id for vm in on_node(cluster, name)]):
+        text += f", with {vms} on it"
+    if find_update_mark(entry.notes, name) is Mark.UPDATING:
+        text += "; its update may still be running"
+    return text
+
+
 def result_text(cluster: Cluster, entry: JournalEntry) -> str:
-    """What is said when all turns are over."""
+    """Return the last line of a rolling reboot whose turns are all over."""
     nodes = reboot_of(entry).nodes
-    begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
-    away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
-    vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
-    old = "".join(f"; {note.text}" for node in nodes for note in notes(entry, Mark.OUTDATED, node))
+    noun = "nodes" if len(nodes) > 1 else "node"
+    text = f"{len(nodes)} {noun} done"
+    if away := away_from(cluster, _read_first_homes(entry)):
+        text += f"; now on different nodes: {', '.join(away)}"
+    else:
+        text += ", and all VMs are back"
+    for node in nodes:
+        for note in notes(entry, Mark.OUTDATED, node):
+            text += f"; {note.text}"
     if skipped := [node for node in nodes if notes(entry, Mark.UPDATE_SKIPPED, node)]:
-        old += f"; the update of {all_of(skipped)} was skipped"
-    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}{old}"
+        text += f"; the update of {all_of(skipped)} was skipped"
+    return text
+
+
+def _read_first_homes(entry: JournalEntry) -> dict[str, str]:
+    """Return the node of each VM at the beginning of the first turn."""
+    for line in entry.lines:
+        if isinstance(line, Note) and line.stage == Mark.BEGUN:
+            return dict(line.places)
+    return {}
 
 
 def reboot_of(entry: JournalEntry) -> RollingReboot:

@@ -26,6 +26,7 @@ from backends.operations.states import require_node
 from backends.operations.workflows.evacuation.fates import EvacuationPlan, describe_strays, on_node
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.reboot.own_node import (
+    OwnNode,
     find_own_node,
     reboot_warnings,
 )
@@ -93,73 +94,117 @@ async def plan_rolling_reboot(
     found = found or await find_problems(backend)
     if policy.protect and not protect:
         protect = await can_protect(backend, [vm for vm in cluster.vms if vm.node in order])
-    turns: list[Turn] = []
-    left_out: dict[str, str] = {}
-    undecided: dict[str, tuple[str, ...]] = {}
-    staying: list[Row] = []
-    before = () if command else (Pause.BEFORE,)
+    if not command:
+        pauses = (Pause.BEFORE, *pauses)  # That is when the operator works on the node.
+
     reboot = RollingReboot(
         nodes=order,
         mark=mark,
         command=command,
         update=update,
-        pauses=tuple(dict.fromkeys(each.value for each in (*before, *pauses))),
+        pauses=tuple(dict.fromkeys(each.value for each in pauses)),
         restarted=tuple(restarted),
         shut_down=tuple(shut_down),
-        accepted=tuple(each.key for each in found.problems if not each.passes),
+        accepted=tuple(each.key for each in found.lasting_problems),
         protect=protect,
         policy=policy,
-        starts=tuple(start for each in found.shutdowns.values() for start in each.start),
+        starts=found.start_commands,
         voters=voters(cluster),
         without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),
         own_node=own.name,
     )
+    planner = _TurnPlanner(backend, cluster, reboot, found, edits)
     for name in order:
-        if objections := found.shutdowns.get(name, Shutdown()).objections:
-            left_out[name] = "; ".join(objections)
-            continue
-        here = [vm.id for vm in on_node(cluster, name)]
-        if kept := [vm for vm in here if vm in edits.left_out]:
-            left_out[name] = f"you left out {some_of(kept)}"
-            continue
-        own_edits = PlanEdits(targets={vm: edits.targets[vm] for vm in here if vm in edits.targets})
+        await planner.add_node(name)
+    return planner.make_plan(own, of_all=not nodes)
+
+
+class _TurnPlanner:
+    """Plans the turns of a rolling reboot node by node, and collects why nodes are left out."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        cluster: Cluster,
+        reboot: RollingReboot,
+        found: Examination,
+        edits: PlanEdits,
+    ) -> None:
+        self._backend = backend
+        self._cluster = cluster
+        self._reboot = reboot
+        self._found = found
+        self._edits = edits
+        self._turns: list[Turn] = []
+        self._left_out: dict[str, str] = {}
+        self._undecided: dict[str, tuple[str, ...]] = {}
+        self._staying: list[Row] = []
+
+    async def add_node(self, node: str) -> None:
+        """Add the turn of the next node, or the reason why it gets none."""
+        if objections := self._found.shutdowns.get(node, Shutdown()).objections:
+            self._left_out[node] = "; ".join(objections)
+            return
+        here = [vm.id for vm in on_node(self._cluster, node)]
+        if kept := [vm for vm in here if vm in self._edits.left_out]:
+            self._left_out[node] = f"you left out {some_of(kept)}"
+            return
+
+        chosen = {vm: self._edits.targets[vm] for vm in here if vm in self._edits.targets}
         try:
-            whole = await plan_evacuation(
-                backend, name, found.report, protect=protect, edits=own_edits
+            evacuation = await plan_evacuation(
+                self._backend,
+                node,
+                self._found.report,
+                protect=self._reboot.protect,
+                edits=PlanEdits(targets=chosen),
             )
         except Refused as error:
-            left_out[name] = error.what
-            continue
-        stopped = whole.interrupted(WAY)
-        if open_ := tuple(vm for vm in stopped if vm not in (*restarted, *shut_down)):
-            undecided[name] = open_
-        rest = without(whole, [vm for vm in stopped if vm in shut_down])
-        if (why := why_left_out(rest, restarted)) is not None:
-            left_out[name] = why
-            staying += list_staying(rest, restarted, own_edits.targets)
-            continue
-        turns.append(make_turn(cluster, whole, reboot, [turn.node for turn in turns]))
-    reboot = replace(
-        reboot,
-        nodes=tuple(turn.node for turn in turns),
-        left_out=tuple(left_out),
-        targets=tuple(
-            (each.vm, each.target) for turn in turns for each in turn.evacuation.vms if each.target
-        ),
-    )
-    marks = tuple(node_commands.mark_for_reboot(node, mark) for node in reboot.nodes)
-    warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
-    warnings |= dict.fromkeys(list_lost_redundancy(found.report))
-    return RollingRebootPlan(
-        reboot,
-        tuple(turns),
-        left_out,
-        undecided,
-        (*found.problems, *(Problem(text, text) for text in warnings)),
-        marks,
-        own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
-        staying=tuple(staying),
-    )
+            self._left_out[node] = error.what
+            return
+        self._add_turn(evacuation, chosen)
+
+    def _add_turn(self, evacuation: EvacuationPlan, chosen: Mapping[str, str]) -> None:
+        """Add a turn if this evacuation empties its node with no other downtime than the operator
+        has accepted. Otherwise leave the node out. `chosen`: the operator's targets."""
+        node, reboot = evacuation.node, self._reboot
+        stopped = evacuation.interrupted(WAY)
+        decided = (*reboot.restarted, *reboot.shut_down)
+        if undecided := tuple(vm for vm in stopped if vm not in decided):
+            self._undecided[node] = undecided
+
+        rest = without(evacuation, [vm for vm in stopped if vm in reboot.shut_down])
+        if (why := why_left_out(rest, reboot.restarted)) is not None:
+            self._left_out[node] = why
+            self._staying += list_staying(rest, reboot.restarted, chosen)
+            return
+        earlier = [turn.node for turn in self._turns]
+        self._turns.append(make_turn(self._cluster, evacuation, reboot, earlier))
+
+    def make_plan(self, own: OwnNode, *, of_all: bool) -> RollingRebootPlan:
+        """Return the plan for the nodes that were added. `of_all`: the operator has named none."""
+        targets: list[tuple[str, str]] = []
+        for turn in self._turns:
+            targets += ((each.vm, each.target) for each in turn.evacuation.vms if each.target)
+        reboot = replace(
+            self._reboot,
+            nodes=tuple(turn.node for turn in self._turns),
+            left_out=tuple(self._left_out),
+            targets=tuple(targets),
+        )
+        texts = list(_warnings(self._cluster, reboot, self._found.shutdowns, of_all=of_all))
+        texts += list_lost_redundancy(self._found.report)
+        warnings = [Problem(text, text) for text in dict.fromkeys(texts)]
+        return RollingRebootPlan(
+            reboot=reboot,
+            turns=tuple(self._turns),
+            left_out=self._left_out,
+            undecided=self._undecided,
+            problems=(*self._found.problems, *warnings),
+            marks=tuple(node_commands.mark_for_reboot(node, reboot.mark) for node in reboot.nodes),
+            own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
+            staying=tuple(self._staying),
+        )
 
 
 def _warnings(

@@ -16,6 +16,7 @@ from backends.model.audit import LossReport, Shutdown
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import GuestBusy, Refused
 from backends.model.impact import Now
+from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import some_of
@@ -36,9 +37,23 @@ PASSED_WITHIN_S = 4 * 3600.0
 
 
 class Examination(Struct, frozen=True):
+    """What the audit and the doctor have found before a node leaves service."""
+
     report: doctor.Report
     problems: tuple[Problem, ...]
+    """What the operator has to accept, or vmferry has to wait for."""
     shutdowns: Mapping[str, Shutdown]
+    """For each node, what speaks against taking it down."""
+
+    @property
+    def lasting_problems(self) -> list[Problem]:
+        """The problems that do not pass by themselves, as a resync would."""
+        return [each for each in self.problems if not each.passes]
+
+    @property
+    def start_commands(self) -> tuple[Command, ...]:
+        """The commands that start the cluster services where a boot does not."""
+        return tuple(start for each in self.shutdowns.values() for start in each.start)
 
 
 async def find_problems(backend: Backend, node: str | None = None) -> Examination:
@@ -62,10 +77,9 @@ async def find_problems(backend: Backend, node: str | None = None) -> Examinatio
 
 def _of_loss(report: LossReport) -> Iterator[Problem]:
     for each in report.down:
-        why = "; ".join(reasons(each, time.time()))
-        text = (
-            f"if {report.loss} failed, {each.vm} {each.fate.conditional}{f': {why}' if why else ''}"
-        )
+        text = f"if {report.loss} failed, {each.vm} {each.fate.conditional}"
+        if why := "; ".join(reasons(each, time.time())):
+            text += f": {why}"
         yield Problem(f"{each.vm} without {report.loss}", text, lost_vm=each.vm)
 
 
@@ -106,17 +120,15 @@ async def require_ready(
         shutdown = found.shutdowns.get(node, Shutdown())
         if shutdown.objections:
             raise Refused("; ".join(shutdown.objections))
-        new = [each for each in found.problems if each.passes or each.key not in accepted]
+        new, warnings = _sort_new_problems(found.problems, reboot, accepted)
         new += (Problem(text, text, passes=True) for text in shutdown.waits)
-        warnings = [each for each in new if _is_only_a_warning(each, reboot)]
-        new = [each for each in new if each not in warnings]
         if not new:
             await backend.wait_for_answer()
             await wait_until_in_service(backend, node, reboot)  # the examination took a while
             if _list_departed(examined, backend.cluster, node):
-                continue
+                continue  # This node may have the last replica now.
             if warnings:
-                report(note("", f"new since the plan: {some_of([w.text for w in warnings])}"))
+                report(note("", f"new since the plan: {some_of(warnings)}"))
             return found.report
         told = "; ".join(each.text for each in new)
         waited_s = backend.cluster.taken_at - began
@@ -124,6 +136,21 @@ async def require_ready(
             raise Refused(f"new since you confirmed the plan: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
         await let_pass(backend, ASK_EVERY_S)
+
+
+def _sort_new_problems(
+    problems: Collection[Problem], reboot: RollingReboot, accepted: Collection[str]
+) -> tuple[list[Problem], list[str]]:
+    """Return the unconfirmed problems that hold up the reboot, and a warning for each other one."""
+    blocking, warnings = [], []
+    for problem in problems:
+        if problem.key in accepted and not problem.passes:
+            continue
+        if _is_only_a_warning(problem, reboot):
+            warnings.append(problem.text)
+        else:
+            blocking.append(problem)
+    return blocking, warnings
 
 
 def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:

@@ -11,6 +11,7 @@ from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.commands import node_commands, power_commands
 from backends.model.plan import Command
+from backends.model.reboot import Problem
 from backends.model.replace import replace
 from backends.model.update import start_update
 from backends.operations.states import require_node
@@ -143,9 +144,15 @@ async def plan_rest(
     if not left:
         last = await unprotecting(backend, entry)
         return RollingRebootPlan(reboot, (), left_out, {}, last=last)
-    node, known = left[0], accepted_problems(entry)
+
+    node = left[0]
     updates = is_update_due(entry, node) and not skip_update
-    found = await find_problems(backend, node) if require_node(cluster, node).can_host else None
+    found = None
+    problems: tuple[Problem, ...] = ()
+    if require_node(cluster, node).can_host:
+        found = await find_problems(backend, node)
+        problems = _list_unaccepted(entry, found.lasting_problems)
+
     if found is not None and not notes(entry, Mark.REBOOTED, node):
         await backend.wait_for_answer()
         require_in_service(backend, node, reboot)
@@ -154,25 +161,42 @@ async def plan_rest(
         of_turn = reboot if updates else replace(reboot, update="")
         turn = make_turn(cluster, whole, of_turn, done, homes(entry, node))
     else:
-        rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
-        if updates:
-            rest.insert(0, start_update(node, reboot.update, name_current_log(entry, node)))
-        turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
-    due = left if power_commands.reboot(node, reboot.command) in turn.commands else left[1:]
-    is_next = (node in due or updates) and is_emptied(cluster, entry, node)
-    unchecked = (await ask_shutdown(backend, node)).unchecked if is_next else ()
+        due_update = reboot.update if updates else ""
+        turn = await _plan_begun_turn(backend, journal, entry, node, due_update)
+
+    later = left[1:]
+    reboots = power_commands.reboot(node, reboot.command) in turn.commands
+    unchecked: tuple[str, ...] = ()
+    if (reboots or updates) and is_emptied(cluster, entry, node):
+        unchecked = (await ask_shutdown(backend, node)).unchecked  # It is about to go down.
     return RollingRebootPlan(
-        reboot,
-        (turn,),
-        left_out,
-        {},
-        tuple(p for p in found.problems if not p.passes and p.key not in known) if found else (),
-        marks_missing(cluster, left, reboot.mark),
-        left[1:],
-        await unprotecting(backend, entry) if len(left) == 1 else (),
-        reboot_warnings(own, reboot, due),
+        reboot=reboot,
+        turns=(turn,),
+        left_out=left_out,
+        undecided={},
+        problems=problems,
+        marks=marks_missing(cluster, left, reboot.mark),
+        later=later,
+        last=() if later else await unprotecting(backend, entry),
+        own_node_warnings=reboot_warnings(own, reboot, left if reboots else later),
         unchecked=unchecked,
     )
+
+
+def _list_unaccepted(entry: JournalEntry, problems: Sequence[Problem]) -> tuple[Problem, ...]:
+    """Return those of these problems that the operator has not confirmed yet."""
+    accepted = accepted_problems(entry)
+    return tuple(each for each in problems if each.key not in accepted)
+
+
+async def _plan_begun_turn(
+    backend: Backend, journal: Journal, entry: JournalEntry, node: str, update: str
+) -> Turn:
+    """Plan the rest of a turn whose evacuation is over. `update`: the command, if it is due."""
+    rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
+    if update:
+        rest.insert(0, start_update(node, update, name_current_log(entry, node)))
+    return Turn(EvacuationPlan(node, ()), shut_down=(), commands=tuple(rest))
 
 
 async def _rest_of_turn(
@@ -185,8 +209,9 @@ async def _rest_of_turn(
         cluster = rebooted(cluster, node)
         if not done:
             yield power_commands.reboot(node, reboot.command)
-    for command in () if notes(entry, Mark.REBOOTED, node) else reboot.starts_on(node):
-        yield command
+    if not notes(entry, Mark.REBOOTED, node):
+        for command in reboot.starts_on(node):
+            yield command
     if require_node(cluster, node).standby:
         yield node_commands.delete_standby(node)
     ended = {

@@ -22,6 +22,7 @@ from backends.doctor.advice import adjust_verdict
 from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
 from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.consent import MigrationTerms
 from backends.model.errors import (
@@ -31,6 +32,7 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
+from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 from backends.model.reboot import Pause
@@ -45,6 +47,7 @@ from backends.operations.supervising.closing import ClosingCheck
 from backends.operations.supervising.journal import supervise
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.evacuation.fates import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
 from backends.operations.workflows.move.queue import MoveQueue, within
 from backends.operations.workflows.reboot.boot_id import (
@@ -240,19 +243,27 @@ class _Round:
             self._entry.close(f"not begun: {error.what}")
             raise error
         cluster = self._backend.cluster
-        steps = [error.fix] if error.fix else []
-        if node and cluster.stale_pacemaker() is None:
-            first = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
-            steps += [first] if first is not None and first not in error.text else []
-        before = "".join(f"{step}; then " for step in steps)
-        stopped = f"the rolling reboot has stopped{f' at {node}' if node else ''}"
-        go_on = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
-        if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
-            go_on = AFTER_FAILED_UPDATE
+        stopped = "the rolling reboot has stopped"
+        if node:
+            stopped += f" at {node}"
         raise WorkflowFailed(
             f"{with_reason(stopped, error.text)}. Now {standing(cluster, self._entry)}",
-            fix=f"{before}{go_on}",
+            fix=self._advise_after_failure(node, error),
         ) from error
+
+    def _advise_after_failure(self, node: str | None, error: VmferryError) -> str:
+        """Say what the operator has to fix, and how to continue or give up afterwards."""
+        cluster = self._backend.cluster
+        steps = [error.fix] if error.fix else []
+        if node and cluster.stale_pacemaker() is None:
+            obstacle = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
+            if obstacle is not None and obstacle not in error.text:
+                steps.append(obstacle)
+        if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
+            steps.append(AFTER_FAILED_UPDATE)
+        else:
+            steps.append(f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it")
+        return "; then ".join(steps)
 
     def _say_paused(self, node: str, pause: Pause) -> None:
         state = _PAUSED[pause].format(node)
@@ -312,7 +323,8 @@ class _Round:
             await self._wait_for_libvirt(node)
         with suppress(Refused):  # it does not tell its kernel
             for reason in (await outdated(backend, [node])).values():
-                self._note(Mark.OUTDATED, node, text := f"{node} is still outdated: {reason}")
+                text = f"{node} is still outdated: {reason}"
+                self._note(Mark.OUTDATED, node, text)
                 self._report(Progress("", Stage.PROVING, text, is_note=True))
 
     async def _wait_for_libvirt(self, node: str) -> None:
@@ -336,15 +348,27 @@ class _Round:
         found = await require_ready(self._run, node, self._reboot, accepted)
         examined = backend.cluster
         plan = await plan_turn(backend, node, self._reboot, found)
-        if not notes(self._entry, Mark.BEGUN, node):
-            places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
-            self._note(Mark.BEGUN, node, places=places)
-            if promoted := list_promoted(backend.cluster):
-                self._note(Mark.PROMOTED, node, places=promoted)
+        self._note_beginning(node)
         if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
             for vm in ended:
                 await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
             plan = await plan_turn(backend, node, self._reboot, found)
+        await self._evacuate(plan, found, examined)
+
+    def _note_beginning(self, node: str) -> None:
+        """Journal where the VMs and the promoted instances are, unless the turn has begun."""
+        if notes(self._entry, Mark.BEGUN, node):
+            return
+        cluster = self._backend.cluster
+        places = tuple((vm.id, vm.node) for vm in cluster.vms if vm.node is not None)
+        self._note(Mark.BEGUN, node, places=places)
+        if promoted := list_promoted(cluster):
+            self._note(Mark.PROMOTED, node, places=promoted)
+
+    async def _evacuate(self, plan: EvacuationPlan, found: Report, examined: Cluster) -> None:
+        """Run the evacuation, and raise `WorkflowFailed` unless the node ends in standby.
+        `examined`: the state of the cluster when the doctor made the report `found`."""
+        backend, node = self._backend, plan.node
         targets = {move.vm: move.node for move in plan.moves}
         leaving = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY))}
         self._say_step(f"evacuating {node}", TurnStep(node, leaving))

@@ -91,12 +91,12 @@ class RollingRebootPlan(Struct, frozen=True):
 def why_needs_shell(command: Sequence[str]) -> str | None:
     """The command that reboots a node is run without a shell."""
     words = command[: command.index("-c")] if "-c" in command else command
-    syntax = next(filter(None, (_SHELL_SYNTAX.search(w) for w in words if " " not in w)), None)
-    return (
-        None
-        if syntax is None
-        else f"no shell runs the reboot command, so `{syntax[0]}` has no effect in it"
-    )
+    for word in words:
+        if " " in word:
+            continue  # It was quoted, and so is meant as one argument.
+        if syntax := _SHELL_SYNTAX.search(word):
+            return f"no shell runs the reboot command, so `{syntax[0]}` has no effect in it"
+    return None
 
 
 def in_order(cluster: Cluster, nodes: Collection[str], own_node: str | None) -> tuple[str, ...]:
@@ -201,7 +201,7 @@ def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str 
     for absent in list_absent(cluster, node):
         if absent.name in done and absent.state is NodeState.OFFLINE:
             return f"{absent.name} has gone offline since its reboot"
-    for earlier in reboot.nodes[: reboot.nodes.index(node)]:
+    for earlier in done:
         failures = [each for each in cluster.failures if each.node == earlier]
         if failures and not _is_one_shutdown(cluster, failures):
             return describe_failure(cluster, failures[0])
