@@ -85,35 +85,39 @@ async def safe_path(
     async with start_operation(backend, journal, report) as run:
         require_possible(proposal)
         _require_consent(proposal, consent)
-        await confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
-        unchecked = [action.resource for action in proposal.facts.actions if consent.unchecked]
-        adopted = frozenset(record.key for record in proposal.adopted)
+        await confirm_facts(backend, proposal.work.facts, allow_unchecked=consent.unchecked)
+        unchecked = [action.resource for action in proposal.work.facts.actions if consent.unchecked]
+        adopted = frozenset(record.key for record in proposal.work.adopted)
         run = replace(
             run,
             unchecked=unchecked,
-            terms=proposal.terms,
-            forecasts=proposal.safeguards.forecasts,
-            overcommitted=[a.resource for a in proposal.actions if a.target in consent.overfilled],
+            terms=proposal.migrations.terms,
+            forecasts=proposal.migrations.safeguards.forecasts,
+            overcommitted=[
+                a.resource for a in proposal.work.actions if a.target in consent.overfilled
+            ],
             adopted=adopted,
-            bans=proposal.bans,
+            bans=proposal.work.bans,
             losses=consent.losses,
             restarting=proposal.restarting,
         )
-        if proposal.is_urgent and proposal.stopped:  # A rescue cannot turn back once it has begun.
+        if (
+            proposal.traits.is_urgent and proposal.stakes.stopped
+        ):  # A rescue cannot turn back once it has begun.
             losses = await find_losses(
-                backend, proposal.stopped, proposal.actions, within_s=URGENT_WITHIN_S
+                backend, proposal.stakes.stopped, proposal.work.actions, within_s=URGENT_WITHIN_S
             )
             require_accepted(losses.known, consent.losses)
-        if proposal.stops_cluster:
+        if proposal.traits.stops_cluster:
             yield run
             return
-        consented = (*consent.stopped, *proposal.dead)
+        consented = (*consent.stopped, *proposal.stakes.dead)
         check = ClosingCheck(
             run,
             consented,
-            proposal.actions,
+            proposal.work.actions,
             proposal.name,
-            companions=proposal.safeguards.companions,
+            companions=proposal.migrations.safeguards.companions,
         )
         async with check.watching(), supervise(run):
             await protect_permanently(run)
@@ -128,10 +132,10 @@ def require_possible(proposal: AnyProposal) -> None:
 
 
 def _require_consent(proposal: AnyProposal, consent: Consent) -> None:
-    if missing := [vm for vm in proposal.stopped if vm not in consent.stopped]:
+    if missing := [vm for vm in proposal.stakes.stopped if vm not in consent.stopped]:
         raise Refused(f"the stop of {all_of(missing)} was not confirmed")
-    if missing := [node for node in proposal.overfilled if node not in consent.overfilled]:
+    if missing := [node for node in proposal.stakes.overfilled if node not in consent.overfilled]:
         raise Refused(f"overfilling {all_of(missing)} was not confirmed")
-    require_accepted(proposal.losses, consent.losses)
-    if proposal.needs_unchecked and not consent.unchecked:
-        raise Refused(f"not checked, and not confirmed: {'; '.join(proposal.not_checked)}")
+    require_accepted(proposal.stakes.losses, consent.losses)
+    if proposal.stakes.needs_unchecked and not consent.unchecked:
+        raise Refused(f"not checked, and not confirmed: {'; '.join(proposal.briefing.not_checked)}")

@@ -191,7 +191,8 @@ async def test_a_rolling_reboot_may_lose_only_what_was_accepted(overlay, tmp_pat
         for entry in find_interrupted(backend, journal).entries:
             await carry_out(resume, backend, entry)
         # The new plan would ask again. Without its losses, only the journal has any consent.
-        rest = replace(await propose_rest(Context(backend, journal)), losses=())
+        rest = await propose_rest(Context(backend, journal))
+        rest = replace(rest, stakes=replace(rest.stakes, losses=()))
         if overlay == "db1.newer":
             with pytest.raises(VmferryError, match=overlay):
                 await confirm_and_run(rest)

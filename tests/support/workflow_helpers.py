@@ -134,7 +134,7 @@ def unfinished(journal: Journal) -> list[str]:
 
 
 async def confirm_and_run(proposal: AnyProposal) -> list[Progress]:
-    return await carry_out(run_proposal, proposal, proposal.full_consent)
+    return await carry_out(run_proposal, proposal, proposal.stakes.full_consent)
 
 
 async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:

@@ -80,7 +80,9 @@ class EvacuateAction:
         proposal = await propose_evacuation(
             context, node, protect=protect, on_queue=self._queue.watch
         )
-        is_protected = {move.vm for move in proposal.plan.moves} <= {*proposal.safeguards.protected}
+        is_protected = {move.vm for move in proposal.plan.moves} <= {
+            *proposal.migrations.safeguards.protected
+        }
         vms = on_node(context.backend.cluster, node)
         switches = protection_switch(choices, vms, is_protected=is_protected)
         return editor.dialog(proposal, self._evacuate, switches)

@@ -17,7 +17,6 @@ from backends.model.errors import VmferryError
 from backends.model.keys import own_key
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict
-from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.measurements import estimate_migrations
 from backends.operations.checks.protection import protections
@@ -193,7 +192,9 @@ class MoveAction:
             async with self._measuring:
                 proposal = await propose_move(editor.context, vms, node, options)
             if not returning:
-                returning.update(vm for each in proposal.verdicts for vm in each.returning)
+                returning.update(
+                    vm for each in proposal.migrations.verdicts for vm in each.returning
+                )
                 if returning:
                     choices.tick("keep")
                     return await make(variant)
@@ -202,7 +203,7 @@ class MoveAction:
                     f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
                     f"constraint is kept. To remove it later, press {own_key('c')} on the card."
                 )
-                proposal = replace(proposal, warnings=(text, *proposal.warnings))
+                proposal = proposal.with_leading_warnings(text)
             return editor.dialog(proposal, move, _switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
@@ -245,10 +246,10 @@ def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
     that was set on purpose."""
     if proposal.refusal is not None:
         return
-    cluster, verdicts = proposal.context.backend.cluster, proposal.verdicts
+    cluster, verdicts = proposal.context.backend.cluster, proposal.migrations.verdicts
     trips = [(require_vm(cluster, name), each) for each in verdicts for name in each.vms]
     live = [vm for vm, verdict in trips if not verdict.restarts(vm.id)]
-    is_protected = {vm.id for vm in live} <= {*proposal.safeguards.protected}
+    is_protected = {vm.id for vm in live} <= {*proposal.migrations.safeguards.protected}
     yield from protection_switch(choices, live, is_protected=is_protected)
     replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm, verdict in trips)
     if "keep" in choices or any(each.returns_to for each in verdicts) or replaces:

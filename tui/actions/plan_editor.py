@@ -68,16 +68,18 @@ class PlanEditor:
 
     def _list_actions(self, proposal: AnyProposal, vms: Sequence[str]) -> Iterator[RowAction]:
         """Yield what can be done while these VMs are selected."""
-        if Editable.LEAVE_OUT in proposal.editable:
+        if Editable.LEAVE_OUT in proposal.table.editable:
             is_out = bool(vms) and self._edits.left_out.issuperset(vms)
             toggle = partial(self._leave_out, vms, not is_out)
-            label = "Leave out its node" if proposal.in_turns else "Leave out"
+            label = "Leave out its node" if proposal.traits.in_turns else "Leave out"
             yield RowAction("x", "Include" if is_out else label, toggle if vms else None)
-        if Editable.TARGET in proposal.editable:
+        if Editable.TARGET in proposal.table.editable:
             ask = partial(self._ask_target, proposal, vms[0]) if len(vms) == 1 else None
             yield RowAction("t", "Target", ask)
-        if proposal.fixable and not self._runner.read_only:
-            vm = next((each for each in vms if each in proposal.fixable), proposal.fixable[0])
+        if proposal.table.fixable and not self._runner.read_only:
+            vm = next(
+                (each for each in vms if each in proposal.table.fixable), proposal.table.fixable[0]
+            )
             yield RowAction("f", f"Fix {vm}", partial(self._fix, vm))
 
     def _leave_out(self, vms: Sequence[str], is_out: bool, replan: Replan) -> None:
@@ -114,7 +116,7 @@ class PlanEditor:
 
         async def workflow(report: ProgressCallback) -> None:
             try:
-                await run_proposal(fix, fix.full_consent, report)
+                await run_proposal(fix, fix.stakes.full_consent, report)
             except VmferryError as error:
                 errors.append(error)
                 raise

@@ -170,7 +170,7 @@ class RescueAction:
 
         async def workflow(report: ProgressCallback) -> None:
             try:
-                await run_proposal(proposal, proposal.full_consent, report)
+                await run_proposal(proposal, proposal.stakes.full_consent, report)
             except VmferryError:
                 self._queue.abort_failed(vm)
                 self._runner.not_superseded(vm)

@@ -61,24 +61,24 @@ def proposal_dialog(
     proposal: Proposal[P], start: Callable[[Proposal[P]], object], switches: Iterable[Switch] = ()
 ) -> Confirmation:
     """`start` is given the proposal or its fallback, whichever is confirmed."""
-    dialog = Confirmation((), switches=tuple(switches), version=proposal.version)
+    dialog = Confirmation((), switches=tuple(switches), version=proposal.work.version)
     fallback = proposal.fallback
     if proposal.refusal is not None:
         if fallback is not None:
             return proposal_dialog(fallback, start, dialog.switches)
-        overview = proposal.overview or Overview()
+        overview = proposal.table.overview or Overview()
         reasons = refused(
             proposal.refusal,
             *_table(overview),
-            *_points(proposal.effects, Level.CAUTION),
+            *_points(proposal.briefing.effects, Level.CAUTION),
         )
         return replace(dialog, lines=reasons.lines, bad=True)
     answer = _answer(proposal, start)
     if not _takes_word(proposal):
-        fails = any(verdict.expected_failures for verdict in proposal.verdicts)
+        fails = any(verdict.expected_failures for verdict in proposal.migrations.verdicts)
         return replace(dialog, enter=answer, bad=fails)
     words, purpose = _choose_words(proposal)
-    if fallback is not None and fallback.commands and not _takes_word(fallback):
+    if fallback is not None and fallback.work.commands and not _takes_word(fallback):
         dialog = replace(dialog, enter=_answer(fallback, start))
     return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)
 
@@ -86,56 +86,67 @@ def proposal_dialog(
 def _choose_words(proposal: AnyProposal) -> tuple[tuple[str, ...], str]:
     """Return what may be typed, and what for. Each further consent adds a word."""
     further = {}
-    if proposal.overfilled:
-        further[OVERFILL] = f"overfill {some_of(proposal.overfilled)}"
-    if proposal.losses:
+    if proposal.stakes.overfilled:
+        further[OVERFILL] = f"overfill {some_of(proposal.stakes.overfilled)}"
+    if proposal.stakes.losses:
         further[LOSE] = "accept the loss of state"
-    if proposal.needs_unchecked:
+    if proposal.stakes.needs_unchecked:
         further[UNCHECKED] = "go on without these checks"
     if not further:
-        return proposal.words, proposal.purpose
-    purposes = {proposal.words[-1]: proposal.purpose, **further} if proposal.purpose else further
+        return proposal.stakes.words, proposal.stakes.purpose
+    purposes = (
+        {proposal.stakes.words[-1]: proposal.stakes.purpose, **further}
+        if proposal.stakes.purpose
+        else further
+    )
     return (" ".join(purposes),), all_of(purposes.values())
 
 
 def _takes_word(proposal: AnyProposal) -> bool:
     return (
-        bool(proposal.purpose or proposal.losses or proposal.overfilled) or proposal.needs_unchecked
+        bool(proposal.stakes.purpose or proposal.stakes.losses or proposal.stakes.overfilled)
+        or proposal.stakes.needs_unchecked
     )
 
 
 def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
     lines, details = tuple(_summary(proposal)), tuple(_details(proposal))
-    return Answer(proposal.label, partial(start, proposal), lines, details, proposal.stopped)
+    return Answer(proposal.label, partial(start, proposal), lines, details, proposal.stakes.stopped)
 
 
 def _summary(proposal: AnyProposal) -> Iterator[Line]:
-    yield from _of_many(proposal, proposal.overview) if proposal.overview else _of_one(proposal)
-    yield from (Figure(styled(text), styled("·", Tone.MUTED)) for text in proposal.forecast)
-    yield from map(warning, proposal.warnings)
-    yield from (point(text, Tone.OK, "✔") for text in proposal.improvements)
-    yield from map(command_line, proposal.main_commands)
+    yield from (
+        _of_many(proposal, proposal.table.overview)
+        if proposal.table.overview
+        else _of_one(proposal)
+    )
+    yield from (
+        Figure(styled(text), styled("·", Tone.MUTED)) for text in proposal.briefing.forecast
+    )
+    yield from map(warning, proposal.briefing.warnings)
+    yield from (point(text, Tone.OK, "✔") for text in proposal.briefing.improvements)
+    yield from map(command_line, proposal.briefing.main_commands)
 
 
 def _of_one(proposal: AnyProposal) -> Iterator[Line]:
     yield from _losses(proposal)
-    for verdict in proposal.verdicts:
+    for verdict in proposal.migrations.verdicts:
         yield from _verdict(
             verdict,
-            in_title=len(proposal.verdicts) == 1
+            in_title=len(proposal.migrations.verdicts) == 1
             and proposal.title == move_title(verdict.vms, verdict.node),
         )
     yield from _unchecked(proposal)
-    yield from _points(proposal.effects, *Level)
+    yield from _points(proposal.briefing.effects, *Level)
 
 
 def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
     """Yield the harm first. Nothing above the table grows with the number of VMs."""
-    headline, effects = proposal.effects[:1], proposal.effects[1:]
+    headline, effects = proposal.briefing.effects[:1], proposal.briefing.effects[1:]
     yield from _points(headline, *Level)
     if short := describe_shortages(overview.memory):
         yield Figure(styled(short, Tone.BAD), styled("✖", Tone.BAD))
-    if losing := [*dict.fromkeys(each.guest for each in proposal.losses)]:
+    if losing := [*dict.fromkeys(each.guest for each in proposal.stakes.losses)]:
         yield point(f"STATE LOSS for {some_of(losing)}", *_MARKS[Level.HARM])
     if len(overview.nodes) > _NODES_IN_SIGHT:
         for group in group_rows([row for row in overview.rows if row.fate.stops_guest]):
@@ -172,11 +183,11 @@ def _tone_of(memory: Memory) -> Tone:
 
 
 def _losses(proposal: AnyProposal) -> Iterator[Line]:
-    return (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.losses)
+    return (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.stakes.losses)
 
 
 def _unchecked(proposal: AnyProposal) -> Iterator[Line]:
-    return (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.not_checked)
+    return (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.briefing.not_checked)
 
 
 def _points(remarks: Iterable[Remark], *levels: Level) -> Iterator[Line]:
@@ -195,11 +206,11 @@ def _verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
 
 
 def _details(proposal: AnyProposal) -> Iterator[Line]:
-    if proposal.steps:
+    if proposal.briefing.steps:
         yield heading("What will happen")
-        yield from numbered(proposal.steps)
-    if proposal.risks:
+        yield from numbered(proposal.briefing.steps)
+    if proposal.briefing.risks:
         yield heading("Good to know")
-        yield from map(point, proposal.risks)
-    if proposal.commands != proposal.main_commands:
-        yield from commands_lines(proposal.commands)
+        yield from map(point, proposal.briefing.risks)
+    if proposal.work.commands != proposal.briefing.main_commands:
+        yield from commands_lines(proposal.work.commands)

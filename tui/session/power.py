@@ -42,7 +42,7 @@ class PowerService:
         if self._is_start and self.action is not None:
             self._runner.interrupt(self.action, partial(self.carry_out, proposal))
             return
-        self._last, self._is_start = running_action(proposal), not proposal.stops_cluster
+        self._last, self._is_start = running_action(proposal), not proposal.traits.stops_cluster
         self._runner.start(proposal, action=self._last)
 
     def stop_start(self) -> None:

@@ -86,7 +86,7 @@ class QueueService:
         if reason := self.objection():
             self._runner.warn(reason)
             return
-        moves, path = moves_of(proposal), partial(safe_path, proposal, proposal.full_consent)
+        moves, path = moves_of(proposal), partial(safe_path, proposal, proposal.stakes.full_consent)
         vms = tuple(move.vm for move in moves)
         failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
         action = RunningAction(vms, proposal.doing, failed)

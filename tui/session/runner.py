@@ -76,8 +76,8 @@ class RunningAction(Struct, frozen=True):
 def running_action(proposal: AnyProposal) -> RunningAction:
     cluster, name = proposal.context.backend.cluster, proposal.name
     own = [name] if cluster.vm(name) or cluster.resource(name) else []
-    vms = tuple(dict.fromkeys((*own, *proposal.stopped)))
-    whole_node = not (own or proposal.is_batch)
+    vms = tuple(dict.fromkeys((*own, *proposal.stakes.stopped)))
+    whole_node = not (own or proposal.traits.is_batch)
     return RunningAction(vms, proposal.doing, f"{proposal.title}: not done", whole_node=whole_node)
 
 
@@ -178,7 +178,7 @@ class ActionRunner:
         action: RunningAction | None = None,
     ) -> None:
         """Carry out what its dialog has confirmed. `then`: see `carry_out`."""
-        workflow = partial(run_proposal, proposal, proposal.full_consent)
+        workflow = partial(run_proposal, proposal, proposal.stakes.full_consent)
         action = action or running_action(proposal)
         if checklist := open_checklist(proposal, self.backend.cluster):
             self._checklists[action] = checklist

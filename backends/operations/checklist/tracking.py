@@ -56,13 +56,13 @@ class Checklist(Struct, frozen=True, kw_only=True):
 
 def open_checklist(proposal: AnyProposal, cluster: Cluster) -> Checklist | None:
     """Return the checklist of a confirmed proposal, if its kind has one."""
-    if not proposal.has_checklist:
+    if not proposal.traits.has_checklist:
         return None
-    blank = Checklist(may_stop=proposal.stopped, began_at=cluster.taken_at)
-    if proposal.in_turns:
+    blank = Checklist(may_stop=proposal.stakes.stopped, began_at=cluster.taken_at)
+    if proposal.traits.in_turns:
         # One that is continued has a plan only for its next turn.
         marked = [node.name for node in cluster.nodes if node.rolling_reboot]
-        names = dict.fromkeys((*(node for node, _ in proposal.turns), *marked))
+        names = dict.fromkeys((*(node for node, _ in proposal.work.turns), *marked))
         return replace(blank, nodes=tuple(Item(name) for name in names))
     return add_moves(blank, proposal, cluster)
 
@@ -70,11 +70,11 @@ def open_checklist(proposal: AnyProposal, cluster: Cluster) -> Checklist | None:
 def add_moves(checklist: Checklist, proposal: AnyProposal, cluster: Cluster) -> Checklist:
     """Add a line for each VM that the proposal takes off its node."""
     targets: dict[str, str | None] = {}
-    for action in proposal.actions:
+    for action in proposal.work.actions:
         leaves = action.kind in (ActionKind.MIGRATE, ActionKind.MOVE, ActionKind.STOP)
         if leaves and not action.is_blocked:
             targets.setdefault(action.resource, action.target)
-    checklist = replace(checklist, may_stop=(*checklist.may_stop, *proposal.stopped))
+    checklist = replace(checklist, may_stop=(*checklist.may_stop, *proposal.stakes.stopped))
     others = (trip for trip in checklist.vms if trip.name not in targets)
     return replace(checklist, vms=(*others, *_plan_trips(checklist, targets, cluster)))
 

@@ -27,79 +27,96 @@ def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     """Add the overview to a completed proposal, in place of its sentences about single VMs."""
     busy = _find_busy(proposal)
     rows = _list_rows(cluster, proposal, busy)
-    proposal = replace(proposal, fixable=tuple(row.vm for row in rows if row.is_fixable))
     proposal = replace(
-        proposal, warnings=(*proposal.warnings, *_warn_of_growth(cluster, proposal, rows))
+        proposal,
+        table=replace(proposal.table, fixable=tuple(row.vm for row in rows if row.is_fixable)),
     )
-    is_wanted = proposal.editable or proposal.rows or proposal.node_rows
-    if not is_wanted and (len(rows) < 2 or proposal.verdicts):
+    proposal = proposal.with_warnings(*_warn_of_growth(cluster, proposal, rows))
+    is_wanted = proposal.table.editable or proposal.table.rows or proposal.table.node_rows
+    if not is_wanted and (len(rows) < 2 or proposal.migrations.verdicts):
         return proposal
-    if proposal.in_turns:
+    if proposal.traits.in_turns:
         memory = tuple(_find_peaks(cluster, proposal))
         rows = _mark_misfits(cluster, rows, memory, ())
     else:
-        memory, rows = fit_rows(cluster, rows, proposal.sized, proposal.newcomers)
+        memory, rows = fit_rows(cluster, rows, proposal.table.sized, proposal.table.newcomers)
     # Nothing may hold up a rescue, or the recovery after a fencing. Turns are judged by peaks.
-    asks = not (proposal.is_urgent or proposal.hazard or proposal.in_turns)
-    targets = {r.target for r in rows if asks and (r.changes_node or r.vm in proposal.newcomers)}
+    asks = not (proposal.traits.is_urgent or proposal.stakes.hazard or proposal.traits.in_turns)
+    targets = {
+        r.target for r in rows if asks and (r.changes_node or r.vm in proposal.table.newcomers)
+    }
     targets |= {each.node for each in memory if each.while_empty}
     overfilled = (each.node for each in memory if each.shortage and each.node in targets)
-    needs_memory = not proposal.stops_cluster and any(row.target for row in rows)
+    needs_memory = not proposal.traits.stops_cluster and any(row.target for row in rows)
     listed = {row.vm for row in rows}
-    is_steered = all(each.vm in busy for each in proposal.safeguards.forecasts if each.is_busy)
+    is_steered = all(
+        each.vm in busy for each in proposal.migrations.safeguards.forecasts if each.is_busy
+    )
     folded = [busy_text([*busy.values()])] if busy and is_steered else []
     return replace(
         proposal,
-        overview=Overview(rows, proposal.node_rows, memory, shows_memory=needs_memory),
-        overfilled=tuple(dict.fromkeys((*proposal.overfilled, *overfilled))),
-        effects=(
-            *_name_bystanders(proposal),
-            *(each for each in proposal.effects if each.vm not in listed),
-            *dict.fromkeys(_list_side_effects(proposal, rows)),
+        table=replace(
+            proposal.table,
+            overview=Overview(rows, proposal.table.node_rows, memory, shows_memory=needs_memory),
         ),
-        warnings=tuple(each for each in proposal.warnings if each not in folded),
-        risks=(*folded, *proposal.risks),
+        briefing=replace(
+            proposal.briefing,
+            effects=(
+                *_name_bystanders(proposal),
+                *(each for each in proposal.briefing.effects if each.vm not in listed),
+                *dict.fromkeys(_list_side_effects(proposal, rows)),
+            ),
+            warnings=tuple(each for each in proposal.briefing.warnings if each not in folded),
+            risks=(*folded, *proposal.briefing.risks),
+        ),
+        stakes=replace(
+            proposal.stakes,
+            overfilled=tuple(dict.fromkeys((*proposal.stakes.overfilled, *overfilled))),
+        ),
     )
 
 
 def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
     """List the VMs of a refused plan, if an edit of their rows could make it possible."""
     cluster, edits = proposal.context.backend.cluster, proposal.context.edits
-    names = {*edits.left_out, *edits.targets, *(row.vm for row in proposal.rows)}
-    names |= {vm for verdict in proposal.verdicts for vm in verdict.vms}
-    staying = {row.vm: row for row in proposal.rows if row.fate in (Fate.STAYS, Fate.NO_ROOM)}
+    names = {*edits.left_out, *edits.targets, *(row.vm for row in proposal.table.rows)}
+    names |= {vm for verdict in proposal.migrations.verdicts for vm in verdict.vms}
+    staying = {row.vm: row for row in proposal.table.rows if row.fate in (Fate.STAYS, Fate.NO_ROOM)}
     rows = tuple(
         Row(vm.id, Fate.LEFT_OUT, vm.node)
         if vm.id in edits.left_out
         else staying.get(vm.id, Row(vm.id, Fate.STAYS, vm.node))
         for vm in cluster.vms
-        if vm.id in names and proposal.editable
+        if vm.id in names and proposal.table.editable
     )
-    if not rows and not proposal.node_rows:
+    if not rows and not proposal.table.node_rows:
         return proposal
     fixable = _find_fixable(proposal)
     return replace(
         proposal,
-        overview=Overview(rows, proposal.node_rows),
-        fixable=tuple(row.vm for row in rows if row.is_fixable and row.vm in fixable),
+        table=replace(
+            proposal.table,
+            overview=Overview(rows, proposal.table.node_rows),
+            fixable=tuple(row.vm for row in rows if row.is_fixable and row.vm in fixable),
+        ),
     )
 
 
 def _find_fixable(proposal: AnyProposal) -> set[str | None]:
-    findings = (proposal.context.report or proposal.facts.report).findings
+    findings = (proposal.context.report or proposal.work.facts.report).findings
     return {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
 
 
 def _name_bystanders(proposal: AnyProposal) -> Iterator[Remark]:
     """Name the stops that nobody asked for, which would be lost among those that were."""
-    others = [vm for vm in proposal.stopped if vm not in proposal.requested]
-    if others and proposal.requested:
+    others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
+    if others and proposal.stakes.requested:
         yield Remark(f"This also stops {some_of(others)}", Level.HARM)
 
 
 def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:
     """Return the forecasts of the busy VMs that vmferry steers. Any other keeps the warning."""
-    safeguards = proposal.safeguards
+    safeguards = proposal.migrations.safeguards
     steered = safeguards.protected if proposal.context.policy.tune else ()
     return {each.vm: each for each in safeguards.forecasts if each.is_busy and each.vm in steered}
 
@@ -109,18 +126,18 @@ def _list_rows(
 ) -> tuple[Row, ...]:
     """Return a row for each VM. Neither a draft's row nor an edit can hide that a guest stops."""
     actions = defaultdict[str, list[Action]](list)
-    for action in proposal.actions:
+    for action in proposal.work.actions:
         actions[action.resource].append(action)
-    given, left_out = {row.vm: row for row in proposal.rows}, proposal.context.edits.left_out
+    given, left_out = {row.vm: row for row in proposal.table.rows}, proposal.context.edits.left_out
     fixable = _find_fixable(proposal)
     rows = []
-    for name in dict.fromkeys((*actions, *proposal.stopped, *given, *sorted(left_out))):
+    for name in dict.fromkeys((*actions, *proposal.stakes.stopped, *given, *sorted(left_out))):
         row, vm = given.get(name), cluster.vm(name)
         if vm is not None:
             derived = _derive_row(cluster, proposal, vm, actions[name], busy.get(name))
             if name in left_out:
                 row = derived or Row(name, Fate.LEFT_OUT, vm.node)
-            elif row is None or (name in proposal.stopped and not row.fate.stops_guest):
+            elif row is None or (name in proposal.stakes.stopped and not row.fate.stops_guest):
                 row = derived
         if row is not None:
             needs_fix = row.is_fixable or (row.fate is Fate.RESTARTS and row.changes_node)
@@ -136,12 +153,16 @@ def _derive_row(
     busy: Estimate | None,
 ) -> Row | None:
     if not actions:
-        return Row(vm.id, Fate.RESTARTS, vm.node, vm.node) if vm.id in proposal.stopped else None
+        return (
+            Row(vm.id, Fate.RESTARTS, vm.node, vm.node)
+            if vm.id in proposal.stakes.stopped
+            else None
+        )
     first, last = actions[0], actions[-1]
     row = Row(vm.id, Fate.LIVE, first.source or vm.node, first.target)
     failure = _why_it_fails(cluster, proposal, first)
-    if vm.id in proposal.stopped:
-        why = "" if vm.id in proposal.requested else failure or last.reason or ""
+    if vm.id in proposal.stakes.stopped:
+        why = "" if vm.id in proposal.stakes.requested else failure or last.reason or ""
         if last.kind is ActionKind.STOP:
             return replace(row, fate=Fate.STOPS, target=None, why=why)
         if row.changes_node and vm.live_migration.possible is False:
@@ -151,9 +172,11 @@ def _derive_row(
         return Row(vm.id, Fate.STARTS, target=first.target) if first.revives else None
     if failure:
         row = replace(row, fate=Fate.FAILS, why=failure)
-    elif last.target == first.source and not proposal.in_turns:
+    elif last.target == first.source and not proposal.traits.in_turns:
         row = replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
-    elif last.target not in (None, first.target) and not (proposal.in_turns or proposal.verdicts):
+    elif last.target not in (None, first.target) and not (
+        proposal.traits.in_turns or proposal.migrations.verdicts
+    ):
         row = replace(row, target=last.target, why=f"by way of {first.target}")
     elif busy is not None:
         row = replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
@@ -163,8 +186,8 @@ def _derive_row(
 def _why_it_fails(cluster: Cluster, proposal: AnyProposal, action: Action) -> str | None:
     if action.kind is not ActionKind.MIGRATE:
         return None
-    is_expected = action.resource in proposal.expected_failures
-    if is_expected and (found := failures(proposal.facts.report, action)):
+    is_expected = action.resource in proposal.migrations.expected_failures
+    if is_expected and (found := failures(proposal.work.facts.report, action)):
         return in_words(found[0])
     return why_migration_fails(cluster, action)
 
@@ -216,7 +239,7 @@ def _list_moves(actions: Sequence[Action]) -> list[Row]:
 
 def _warn_of_growth(cluster: Cluster, proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[str]:
     """Yield a warning if guests fit on their targets only while they use less than they may."""
-    turns = [_list_moves(actions) for _, actions in proposal.turns] or [list(rows)]
+    turns = [_list_moves(actions) for _, actions in proposal.work.turns] or [list(rows)]
     tight: list[Row] = []
     for moves in turns:
         for memory in _sum_memory(cluster, moves):
@@ -243,7 +266,7 @@ def _measure_growth(cluster: Cluster, row: Row) -> int:
 def _find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
     """Yield the memory of each node that takes guests in, during the turn that fills it most."""
     pools = defaultdict[tuple[str, bool], list[Memory]](list)
-    for node, actions in proposal.turns:
+    for node, actions in proposal.work.turns:
         for each in _sum_memory(cluster, _list_moves(actions)):
             if each.node != node and (each.added is None or each.added > 0):
                 pools[each.node, each.huge_pages].append(replace(each, while_empty=node))
@@ -281,7 +304,7 @@ def _list_side_effects(proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[R
     for row in rows:
         if row.vm in proposal.context.edits.left_out and row.fate is not Fate.LEFT_OUT:
             yield Remark(f"{row.vm} cannot be left out: it is tied to another VM", Level.HARM)
-    for verdict in proposal.verdicts:
+    for verdict in proposal.migrations.verdicts:
         for reason in verdict.reasons:
             if not any(row.why and row.why in reason and row.vm in reason.split() for row in rows):
                 yield Remark(reason, Level.CAUTION)

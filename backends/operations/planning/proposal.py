@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from enum import Enum, auto
 from typing import Any, Generic, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
@@ -78,103 +78,136 @@ class Consent(Struct, frozen=True):
     overfilled: tuple[str, ...] = ()
 
 
-class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
-    """An operation drafts it, `complete` adds what follows from its actions, and `run_proposal`
-    carries it out. Its texts name no keys and no options."""
+class Work(Struct, frozen=True, kw_only=True):
+    """What an operation sends, how the scheduler reacts, and the state that both rest on."""
 
-    context: Context
-    plan: P
-    """The operation's own plan."""
-    run: Callable[[Proposal[P], Run], Awaitable[None]]
-    """Is given the completed proposal."""
-    name: str
-    """The VM or node that it is about."""
-    title: str
-    """Such as `Shut down web1`."""
-    label: str
-    """Such as `Shut down`."""
-    doing: str
-    """Such as `shutting down web1`."""
-
-    # What happens
-    goal: Goal | None = None
     commands: tuple[Command, ...] = ()
     """Exactly what is sent, in order. A draft has edits, of which `complete` makes writes."""
     actions: tuple[Action, ...] = ()
-    """What the scheduler does because of them."""
-    verdicts: tuple[Verdict, ...] = ()
-    """Of moves: one for each target."""
-    protected: tuple[str, ...] = ()
-    """The VMs that get `on-fail=block` first, for good."""
-    terms: MigrationTerms = DEFAULT_TERMS
-    safeguards: Safeguards = _NO_SAFEGUARDS
-    """What its migrations would get now. Only for showing: each write derives its own."""
-    outlook: Outlook = _NO_OUTLOOK
-    adopted: tuple[Record, ...] = ()
-    """What abandoned operations have left, and it takes back."""
-    evacuates: str | None = None
-    """The node that its records name as being emptied."""
-    bans: frozenset[str] = frozenset()
-    """The ids of those that existed when it was made."""
-    facts: Judgement = _NO_FACTS
-    in_turns: bool = False
-    """Whether it reads facts and makes forecasts for each of its parts, when that is due."""
+    """What the scheduler does because of the commands."""
     turns: tuple[tuple[str, tuple[Action, ...]], ...] = ()
-    """The nodes that it empties one after the other, each with the net moves of its turn."""
+    """The nodes that are emptied one after the other, each with the net moves of its turn."""
+    adopted: tuple[Record, ...] = ()
+    """The records of abandoned operations that this operation reverts."""
+    evacuates: str | None = None
+    """The node that the operation's records name as being emptied."""
+    audited: PlannedMoves | None = None
+    """The moves that the audit judges; `None` if it is not asked."""
+    version: CibVersion | None = None
+    """The version of the CIB that was planned for; `None` if there is no time to plan again."""
+    bans: frozenset[str] = frozenset()
+    """The ids of the bans that existed at the time of planning. `complete` sets them."""
+    facts: Judgement = _NO_FACTS
+    """What the nodes said about the moves and starts. `complete` reads them."""
+
+
+class Migrations(Struct, frozen=True, kw_only=True):
+    """An operation's live migrations. A draft may set the first three fields, and `complete` sets
+    the others."""
+
+    verdicts: tuple[Verdict, ...] = ()
+    """How the VMs of a move would get to their targets: one verdict for each target."""
+    protected: tuple[str, ...] = ()
+    """The VMs that first get a permanent `on-fail=block`."""
     at_once: int | None = None
     """How many VMs may leave a node at the same time, if not as many as usual."""
-    audited: PlannedMoves | None = None
-    """What the audit is asked about; `None` if it has no say."""
-    version: CibVersion | None = None
-    """Of the CIB that it was made for; `None` if there is no time to make it again."""
+    terms: MigrationTerms = DEFAULT_TERMS
+    """The policy and the risks that the operator confirms with the plan."""
+    safeguards: Safeguards = _NO_SAFEGUARDS
+    """The protection and tuning that they would get now. Each write derives its own again."""
+    outlook: Outlook = _NO_OUTLOOK
+    """The safeguards and forecasts in words, and the total duration."""
+    expected_failures: tuple[str, ...] = ()
+    """The VMs whose live migration the doctor expects to fail."""
+
+
+class Traits(Struct, frozen=True, kw_only=True):
+    """How an operation differs from an ordinary one, for the code that serves them all."""
+
+    is_batch: bool = False
+    """Whether it does to several VMs what could be done to each alone."""
+    in_turns: bool = False
+    """Whether it goes node by node, and reads facts and makes forecasts again for each."""
     stops_cluster: bool = False
     """Whether it may end without Pacemaker. It then asks the nodes that no guest is left, in place
     of the closing check."""
     is_urgent: bool = False
     """Whether a timeout is running, so that the nodes get little time to answer."""
     has_checklist: bool = False
-    """Whether its progress has a line for each VM that it moves, or for each of its `turns`."""
+    """Whether its progress has a line for each VM that it moves, or for each of `Work.turns`."""
 
-    # What is read first
+
+class VmTable(Struct, frozen=True, kw_only=True):
+    """The table of what becomes of each VM. A draft supplies what its actions cannot tell, and
+    `complete` derives `overview` and `fixable`."""
+
     rows: tuple[Row, ...] = ()
     """What the actions cannot tell about a VM, such as why it stays."""
+    node_rows: tuple[NodeRow, ...] = ()
+    """A row for each node of a rolling reboot."""
     sized: tuple[VM, ...] = ()
     """Stopped VMs with the memory that they will take, which the cluster's state lacks."""
     newcomers: tuple[str, ...] = ()
     """The VMs whose start needs consent if it overfills a node, as any move does."""
     given_room: frozenset[str] = frozenset()
-    """The VMs on whose targets its earlier moves free memory, which the doctor cannot foresee."""
-    node_rows: tuple[NodeRow, ...] = ()
-    overview: Overview | None = None
-    """`complete` makes it if the plan has rows, or concerns several VMs."""
+    """The VMs on whose targets earlier moves free memory, which the doctor cannot foresee."""
     editable: Editable = Editable.NOTHING
+    """What the operator may change in the table."""
+    overview: Overview | None = None
+    """The finished table. There is one if the draft has rows, or concerns several VMs."""
     fixable: tuple[str, ...] = ()
     """The VMs that would migrate live after `vmferry fix`."""
-    expected_failures: tuple[str, ...] = ()
-    """The VMs whose live migration the doctor expects to fail."""
+
+
+class Briefing(Struct, frozen=True, kw_only=True):
+    """What the operator reads before confirming. The texts name no keys and no options."""
+
     effects: tuple[Remark, ...] = ()
-    """The most important one first."""
+    """What will happen, the most important first."""
     forecast: tuple[str, ...] = ()
-    """Figures that differ each time."""
+    """Figures that differ each time, such as the duration."""
     warnings: tuple[str, ...] = ()
     """What is unusual this time."""
     improvements: tuple[str, ...] = ()
+    """What the audit expects to be better afterwards."""
     not_checked: tuple[str, ...] = ()
+    """The checks that could not be made."""
     main_commands: tuple[Command, ...] = ()
-
-    # The details
+    """The few commands that are shown without the details."""
     steps: tuple[str, ...] = ()
+    """What is done, in order. Shown only with the details."""
     risks: tuple[str, ...] = ()
-    """What holds for every operation of this kind."""
+    """What holds for every operation of this kind. Shown only with the details."""
 
-    # What it takes
-    refusal: str | None = None
+    def plus(
+        self,
+        *,
+        effects: Iterable[Remark] = (),
+        forecast: Iterable[str] = (),
+        warnings: Iterable[str] = (),
+        not_checked: Iterable[str] = (),
+        risks: Iterable[str] = (),
+    ) -> Briefing:
+        """Return a copy with these lines after its own."""
+        return replace(
+            self,
+            effects=(*self.effects, *effects),
+            forecast=(*self.forecast, *forecast),
+            warnings=(*self.warnings, *warnings),
+            not_checked=(*self.not_checked, *not_checked),
+            risks=(*self.risks, *risks),
+        )
+
+
+class Stakes(Struct, frozen=True, kw_only=True):
+    """The harm that an operation does or risks, for which a plain yes is not enough."""
+
     stopped: tuple[str, ...] = ()
     """The guests that stop. Each needs consent."""
     requested: tuple[str, ...] = ()
-    """Those of them whose stop is the purpose."""
+    """The guests in `stopped` whose stop is the purpose."""
     powered_off: tuple[str, ...] = ()
-    """Those of them that get no time to shut down."""
+    """The guests in `stopped` that get no time to shut down."""
     dead: tuple[str, ...] = ()
     """The VMs whose guests have already ended, so that their start is no surprise."""
     losses: tuple[GuestLoss, ...] = ()
@@ -182,39 +215,90 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     overfilled: tuple[str, ...] = ()
     """The nodes that have too little memory for the overview's VMs. That needs its own consent."""
     needs_unchecked: bool = False
-    """Whether something in `not_checked` needs a consent of its own."""
-    is_batch: bool = False
-    """Whether it does to several VMs what could be done to each alone."""
+    """Whether something in `Briefing.not_checked` needs a consent of its own."""
     hazard: str = ""
     """What a typed word confirms even if no guest stops, such as `reboot 2 nodes`."""
     words: tuple[str, ...] = ()
     """What may be typed to consent."""
-    fallback: Proposal[P] | None = None
-    """The part of it that stops no guest and overfills no node."""
-
-    @property
-    def restarting(self) -> tuple[str, ...]:
-        """The guests that it stops, and starts again. A rolling reboot does so with all of them."""
-        started = {each.resource for each in self.actions if each.target and not each.is_blocked}
-        return tuple(vm for vm in self.stopped if self.in_turns or vm in started)
-
-    @property
-    def duration_s(self) -> float | None:
-        """The forecast for all its live migrations. After each turn, the VMs come back."""
-        total_s, ways = self.outlook.total_s, 2 if self.in_turns else 1
-        return total_s and ways * total_s
 
     @property
     def full_consent(self) -> Consent:
-        losses = tuple(each.accepted for each in self.losses)
+        """The consent of an operator who accepts all of it."""
+        losses = tuple(loss.accepted for loss in self.losses)
         return Consent(self.stopped, self.needs_unchecked, losses, self.overfilled)
 
     @property
     def purpose(self) -> str:
-        """What a word has to be typed for; empty if a plain yes is enough."""
-        return self.hazard or (
-            f"accept the stop of {some_of(self.stopped)}" if self.stopped else ""
-        )
+        """What one of `words` has to be typed for; empty if none is needed."""
+        if self.hazard:
+            return self.hazard
+        if self.stopped:
+            return f"accept the stop of {some_of(self.stopped)}"
+        return ""
+
+
+class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
+    """An operation that waits for the operator's consent. A workflow drafts it, `complete` adds
+    what follows from its actions, and `run_proposal` carries it out."""
+
+    context: Context
+    plan: P
+    """The workflow's own data, which `run` needs."""
+    run: Callable[[Proposal[P], Run], Awaitable[None]]
+    """Carries out the completed proposal."""
+    goal: Goal | None = None
+    """Lists what a state of the cluster lacks for the operation to count as done."""
+
+    name: str
+    """The VM or node that it is about."""
+    title: str
+    """The heading of the plan, such as `Shut down web1`."""
+    label: str
+    """The text of the button that confirms it, such as `Shut down`."""
+    doing: str
+    """Its name while it runs, such as `shutting down web1`."""
+
+    work: Work = field(default_factory=Work)
+    migrations: Migrations = field(default_factory=Migrations)
+    traits: Traits = field(default_factory=Traits)
+    table: VmTable = field(default_factory=VmTable)
+    briefing: Briefing = field(default_factory=Briefing)
+    stakes: Stakes = field(default_factory=Stakes)
+
+    refusal: str | None = None
+    """Why it cannot be carried out; `None` if it can."""
+    fallback: Proposal[P] | None = None
+    """A smaller operation that stops no guest and overfills no node."""
+
+    @property
+    def restarting(self) -> tuple[str, ...]:
+        """The guests that it stops, and starts again."""
+        if self.traits.in_turns:
+            return self.stakes.stopped  # A rolling reboot starts all of them again.
+        actions = self.work.actions
+        started = {each.resource for each in actions if each.target and not each.is_blocked}
+        return tuple(vm for vm in self.stakes.stopped if vm in started)
+
+    @property
+    def duration_s(self) -> float | None:
+        """The expected duration of all its live migrations; `None` if it is not known."""
+        total_s = self.migrations.outlook.total_s
+        if total_s is not None and self.traits.in_turns:
+            return 2 * total_s  # After each turn, the VMs come back.
+        return total_s
+
+    def with_effects(self, *effects: Remark) -> Proposal[P]:
+        """Return a copy with these effects after its own."""
+        return replace(self, briefing=self.briefing.plus(effects=effects))
+
+    def with_warnings(self, *warnings: str) -> Proposal[P]:
+        """Return a copy with these warnings after its own."""
+        return replace(self, briefing=self.briefing.plus(warnings=warnings))
+
+    def with_leading_warnings(self, *warnings: str) -> Proposal[P]:
+        """Return a copy with these warnings before its own."""
+        briefing = replace(self.briefing, warnings=(*warnings, *self.briefing.warnings))
+        return replace(self, briefing=briefing)
 
 
 AnyProposal = Proposal[Any]

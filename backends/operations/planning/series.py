@@ -14,7 +14,17 @@ from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.side_effects import predict_side_effects
-from backends.operations.planning.proposal import AnyProposal, Context, Proposal, describe_actions
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Briefing,
+    Context,
+    Proposal,
+    Stakes,
+    Traits,
+    VmTable,
+    Work,
+    describe_actions,
+)
 from backends.operations.progress import Progress, Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import settled
@@ -63,38 +73,45 @@ async def draft_series(
     commands = tuple(command for part in parts for command in _separate_writes(part))
     actions = await predict_side_effects(context.backend, commands) if parts else ()
     cluster, names = context.backend.cluster, name_or_count([part.name for part in parts] or vms)
-    told = {remark for part in parts for remark in describe_actions(cluster, part.actions)}
-    effects = (remark for part in parts for remark in part.effects if remark not in told)
+    told = {remark for part in parts for remark in describe_actions(cluster, part.work.actions)}
+    effects = (remark for part in parts for remark in part.briefing.effects if remark not in told)
     return Proposal(
         context=context,
         plan=tuple(parts),
         run=_run,
         goal=lambda now: (text for part in parts if part.goal for text in part.goal(now)),
         name="",
-        is_batch=True,
         title=title.format(names),
         label="Apply",
         doing=doing.format(names),
-        commands=commands,
-        actions=actions,
-        audited=PlannedMoves({}, commands) if any(part.audited for part in parts) else None,
-        adopted=tuple(dict.fromkeys(record for part in parts for record in part.adopted)),
-        version=version,
-        rows=list_skipped(cluster, skipped),
-        editable=Editable.LEAVE_OUT,
-        effects=(*describe_actions(cluster, actions), *effects),
-        warnings=tuple(text for part in parts for text in part.warnings),
-        not_checked=tuple(text for part in parts for text in part.not_checked),
+        work=Work(
+            commands=commands,
+            actions=actions,
+            audited=PlannedMoves({}, commands)
+            if any(part.work.audited for part in parts)
+            else None,
+            adopted=tuple(dict.fromkeys(record for part in parts for record in part.work.adopted)),
+            version=version,
+        ),
+        traits=Traits(is_batch=True),
+        table=VmTable(rows=list_skipped(cluster, skipped), editable=Editable.LEAVE_OUT),
+        briefing=Briefing(
+            effects=(*describe_actions(cluster, actions), *effects),
+            warnings=tuple(text for part in parts for text in part.briefing.warnings),
+            not_checked=tuple(text for part in parts for text in part.briefing.not_checked),
+        ),
+        stakes=Stakes(
+            stopped=tuple(dict.fromkeys(vm for part in parts for vm in part.stakes.stopped)),
+            requested=tuple(vm for part in parts for vm in part.stakes.requested),
+            powered_off=tuple(vm for part in parts for vm in part.stakes.powered_off),
+        ),
         refusal=None if parts else why_nothing_is_left(skipped),
-        stopped=tuple(dict.fromkeys(vm for part in parts for vm in part.stopped)),
-        requested=tuple(vm for part in parts for vm in part.requested),
-        powered_off=tuple(vm for part in parts for vm in part.powered_off),
     )
 
 
 def _separate_writes(part: AnyProposal) -> Iterator[Command]:
     """Keep the plan from showing the edits of neighbouring parts as one write."""
-    for command in part.commands:
+    for command in part.work.commands:
         if command.edit and (command.edit.write or command.meaning.verb is Verb.CLEAR):
             yield from together(part.name, [command])
         else:
@@ -111,13 +128,17 @@ async def _run(series: Series, run: Run) -> None:
         run.report(progress)
 
     for number, part in enumerate(series.plan):
-        confirmed = replace(part, stopped=series.stopped, actions=series.actions)
+        confirmed = replace(
+            part,
+            work=replace(part.work, actions=series.work.actions),
+            stakes=replace(part.stakes, stopped=series.stakes.stopped),
+        )
         # A record is reverted by the part that has simulated that.
-        later = {record.key for each in series.plan[number + 1 :] for record in each.adopted}
-        adopted = (run.adopted - later) | {record.key for record in part.adopted}
+        later = {record.key for each in series.plan[number + 1 :] for record in each.work.adopted}
+        adopted = (run.adopted - later) | {record.key for record in part.work.adopted}
         try:
             await part.run(confirmed, replace(run, report=report, adopted=adopted))
-            await settled(run.backend, {action.resource for action in series.actions})
+            await settled(run.backend, {action.resource for action in series.work.actions})
         except VmferryError as error:
             if not number and not isinstance(error, WorkflowFailed):
                 raise

@@ -10,7 +10,6 @@ from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused
 from backends.model.overview import Fate, Row
 from backends.model.plan import Verdict
-from backends.model.replace import replace
 from backends.operations.checks.measurements import sample_guests
 from backends.operations.planning.completion import with_report
 from backends.operations.planning.proposal import (
@@ -60,7 +59,7 @@ async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
     title, options = f"Move VMs back to {node}", MoveOptions(are_optional=True)
     proposal = await propose_moves(context, title, [*verdicts.values()], options, rows=rows)
     if former.doubt:
-        return replace(proposal, warnings=(former.describe_doubt(), *proposal.warnings))
+        return proposal.with_leading_warnings(former.describe_doubt())
     return proposal
 
 

@@ -34,7 +34,15 @@ from backends.model.plan import Command
 from backends.model.resources import ChangedOption
 from backends.model.text import all_of, with_reason
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Work,
+)
 from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.marks import why_reserved
@@ -94,11 +102,13 @@ async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]
         title=f"Cut the power to {node}",
         label="Cut the power",
         doing=f"testing the fence device of {node}",
-        commands=plan.commands,
-        warnings=plan.warnings,
-        not_checked=plan.unchecked,
-        needs_unchecked=bool(plan.unchecked),
-        effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
+        work=Work(commands=plan.commands),
+        briefing=Briefing(
+            warnings=plan.warnings,
+            not_checked=plan.unchecked,
+            effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
+        ),
+        stakes=Stakes(needs_unchecked=bool(plan.unchecked)),
     )
     return await complete(draft)
 

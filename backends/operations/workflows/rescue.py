@@ -12,7 +12,16 @@ from backends.model.cluster import VM, VMState
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Traits,
+    Work,
+)
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -126,39 +135,42 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
         title=texts.title.format(vm=name),
         label=texts.label,
         doing=texts.doing.format(vm=name),
-        commands=plan.commands,
-        main_commands=on_source or plan.commands[:1],
-        effects=(
-            Remark(meaning, Level.CAUTION if is_dead else Level.GOOD),
-            *(
-                Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
-                for other in plan.stopped
+        work=Work(commands=plan.commands),
+        traits=Traits(is_urgent=True),
+        briefing=Briefing(
+            main_commands=on_source or plan.commands[:1],
+            effects=(
+                Remark(meaning, Level.CAUTION if is_dead else Level.GOOD),
+                *(
+                    Remark(
+                        f"{other} is stopped as well: its placement depends on {name}", Level.HARM
+                    )
+                    for other in plan.stopped
+                ),
             ),
+            warnings=tuple(
+                f"{other} is migrating to a node where it ran before: this may restart its guest. "
+                "If you can, wait until it has arrived"
+                for other in others
+            ),
+            steps=tuple(command.purpose for command in plan.commands),
         ),
-        warnings=tuple(
-            f"{other} is migrating to a node where it ran before: this may restart its guest. If "
-            "you can, wait until it has arrived"
-            for other in others
-        ),
-        steps=tuple(command.purpose for command in plan.commands),
-        is_urgent=True,
+        stakes=Stakes(stopped=(*others, *plan.stopped), dead=(name,) if is_dead else ()),
         refusal=plan.objection,
-        stopped=(*others, *plan.stopped),
-        dead=(name,) if is_dead else (),
     )
     return await complete(draft)
 
 
 async def _run(proposal: Proposal[Rescue], run: Run) -> None:
     for other in endangered(run.cluster, proposal.name):
-        if other not in proposal.stopped:
+        if other not in proposal.stakes.stopped:
             what = f"{other} has begun to migrate, and a change now could restart its guest"
             raise Refused(what, fix="review the new plan; nothing was changed")
     await rescue(
         run,
         proposal.name,
         proposal.plan.mode,
-        (*proposal.stopped, *proposal.dead),
+        (*proposal.stakes.stopped, *proposal.stakes.dead),
         shown=proposal.plan.shown,
     )
 

@@ -21,9 +21,12 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
 from backends.operations.planning.proposal import (
     AnyProposal,
+    Briefing,
     Context,
     Proposal,
     Remark,
+    Traits,
+    Work,
     describe_actions,
 )
 from backends.operations.planning.spec import OperationSpec, Order
@@ -57,24 +60,28 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
         name=node,
         title=f"End the standby of {node}",
         label="End standby",
-        has_checklist=True,
         doing=f"ending the standby of {node}",
-        commands=with_history_cleared([command], cluster, actions),
-        main_commands=(command,),
-        actions=actions,
-        audited=PlannedMoves({}, (command,)),
-        version=cluster.version,
-        refusal=why_unpredictable(cluster, actions),
-        effects=(
-            *describe_actions(cluster, actions),
-            *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
+        work=Work(
+            commands=with_history_cleared([command], cluster, actions),
+            actions=actions,
+            audited=PlannedMoves({}, (command,)),
+            version=cluster.version,
         ),
+        traits=Traits(has_checklist=True),
+        briefing=Briefing(
+            main_commands=(command,),
+            effects=(
+                *describe_actions(cluster, actions),
+                *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
+            ),
+        ),
+        refusal=why_unpredictable(cluster, actions),
     )
     return await complete(draft)
 
 
 async def _run(proposal: AnyProposal, run: Run) -> None:
-    await end_standby(run, proposal.name, confirmed=proposal.stopped)
+    await end_standby(run, proposal.name, confirmed=proposal.stakes.stopped)
 
 
 async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:

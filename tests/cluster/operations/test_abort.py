@@ -154,7 +154,7 @@ async def test_abort_copes_with_a_job_that_has_just_ended(
                 lab.wait(lambda: "web2" not in domains(lab, "alpha"), 30, "the job ends")
 
         proposal = await propose_rescue(Context(backend, journal), "web2", RescueMode.ABORT)
-        await run_proposal(proposal, proposal.full_consent, end_job_first)
+        await run_proposal(proposal, proposal.stakes.full_consent, end_job_first)
         assert "too late" in told[-1]
         assert found(backend, "web2").node == "bravo"
     aftermath.check()

@@ -45,7 +45,7 @@ async def proposed(context: Context, way: EvacuationWay) -> AnyProposal:
 async def offered_after_standby(context: Context) -> dict[str, str]:
     await confirm_and_run(await propose_unstandby(context, NODE))
     offer = await propose_failback(context, NODE)
-    return {vm: verdict.node for verdict in offer.verdicts for vm in verdict.vms}
+    return {vm: verdict.node for verdict in offer.migrations.verdicts for vm in verdict.vms}
 
 
 def assert_nothing_left(lab: Lab, journal: Path) -> None:
@@ -70,7 +70,7 @@ async def test_evacuation_moves_live_vms_and_needs_consent_for_a_reboot(
     async with LiveBackend(["bravo"], login) as backend:
         context = Context(backend, journal)
         whole = await proposed(context, EvacuationWay.VM_BY_VM)
-        assert whole.stopped == (COLD,) and whole.fallback is not None
+        assert whole.stakes.stopped == (COLD,) and whole.fallback is not None
         reports = await confirm_and_run(whole.fallback)
         assert reports[-1].stage is Stage.DONE and f"{COLD} stays on {NODE}" in reports[-1].text
         assert lab.where(COLD) == NODE
@@ -102,7 +102,7 @@ async def test_standby_evacuation_moves_all_vms_and_offers_their_return(
     async with LiveBackend(["bravo"], login_to(lab)) as backend:
         context = Context(backend, journal)
         proposal = await proposed(context, EvacuationWay.STANDBY)
-        assert proposal.stopped == ()
+        assert proposal.stakes.stopped == ()
         await confirm_and_run(proposal)
         assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
         assert await offered_after_standby(context) == dict.fromkeys(LIVE, NODE)

@@ -220,7 +220,11 @@ async def is_warned(backend: Backend, vm: str, node: str, mishap: Mishap, journa
     """Whether the plan of this move says that such a thing may restart the guest."""
     plan = await propose(backend, vm, node, journal, DEFAULT_POLICY)
     said = [text for text, causes in WARNINGS.items() if mishap in causes]
-    return any(text in warning for text in said for warning in (*plan.warnings, *plan.risks))
+    return any(
+        text in warning
+        for text in said
+        for warning in (*plan.briefing.warnings, *plan.briefing.risks)
+    )
 
 
 def being_copied(backend: Backend) -> bool:

@@ -87,7 +87,7 @@ class Operators:
     async def _make(self, change: Change) -> bool:
         proposal = await propose_change(Context(self.backend, self.journal), change)
         if proposal.refusal is None:
-            self.named.update(proposal.stopped)
+            self.named.update(proposal.stakes.stopped)
             await confirm_and_run(proposal)
         return proposal.refusal is None
 
@@ -105,7 +105,7 @@ class Operators:
                 assert await self._make(past.change), past
             else:
                 back = await propose_undo(Context(self.backend, self.journal), past)
-                assert not back.stopped, back
+                assert not back.stakes.stopped, back
                 await confirm_and_run(back)
             past = self._past(at)
 

@@ -66,7 +66,7 @@ async def test_what_the_old_release_cannot_take_is_said_beforehand(
     async with connect(NEW) as backend:
         report = await examine(backend)
         plan = await backend.plan([FROM_NEW], OLD)
-        [advised] = (await propose(backend, FROM_NEW, OLD, journal)).verdicts
+        [advised] = (await propose(backend, FROM_NEW, OLD, journal)).migrations.verdicts
     told = [
         each
         for each in report.of_vm(FROM_NEW)
@@ -85,7 +85,7 @@ async def test_the_old_node_is_emptied_live(
     async with connect(NEW) as backend:
         await backend.settled()
         proposal = await propose_evacuation(Context(backend, journal), OLD)
-        assert not proposal.stopped
+        assert not proposal.stakes.stopped
         reports = await confirm_and_run(proposal)
     assert reports[-1].stage is Stage.DONE
     assert OLD not in upgrading.cluster.placement().values()

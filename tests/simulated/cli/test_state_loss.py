@@ -138,9 +138,10 @@ async def propose_stop(backend, folder):
 
 async def test_an_urgent_plan_does_not_wait_for_a_silent_node(world, tmp_path):
     async with connect(world, Hanging) as backend:
-        draft = replace(await propose_stop(backend, tmp_path), is_urgent=True)
+        draft = await propose_stop(backend, tmp_path)
+        draft = replace(draft, traits=replace(draft.traits, is_urgent=True))
         began = time.monotonic()  # the virtual clock
-        assert not (await complete(draft)).needs_unchecked
+        assert not (await complete(draft)).stakes.needs_unchecked
         assert time.monotonic() - began < backend.limit_s(3)
 
 

@@ -63,7 +63,7 @@ async def test_a_plan_asks_only_its_source_and_target_and_only_about_its_vm(tmp_
     examined = [(node, its) for node, its in backend.asked if set(its) != {"quorum"}]
     assert {node for node, _ in examined} == {source, target}
     assert not [s for _, its in examined for s in its.values() if "web2" in s]
-    assert proposal.facts.report.findings
+    assert proposal.work.facts.report.findings
     assert proposal.context.report is None, "it would pass for a report on any other move"
 
 
@@ -107,5 +107,7 @@ async def test_a_guest_that_stops_for_a_move_is_examined_too(tmp_path):
         target = next(node.name for node in backend.cluster.nodes if node.name != source)
         context = Context(backend, Journal(tmp_path))
         move = await propose_move(context, ["web1"], target)
-        both = await complete(replace(move, context=context, stopped=("web2",)))
-    assert "web2" in both.facts.report.devices and "web2" not in move.facts.report.devices
+        both = await complete(
+            replace(move, context=context, stakes=replace(move.stakes, stopped=("web2",)))
+        )
+    assert "web2" in both.work.facts.report.devices and "web2" not in move.work.facts.report.devices

@@ -161,7 +161,7 @@ async def test_fix_that_would_reboot_another_guest_is_refused(
     await moved
     fix = VmFix("legacy-erp", (constraint_commands.clear("legacy-erp"),), False, ("constraints",))
     proposal, before = await propose_fixes(Context(backend, journal), [fix]), boots(backend)
-    assert proposal.stopped == ("legacy-erp",)
+    assert proposal.stakes.stopped == ("legacy-erp",)
     assert "legacy-erp" in str(await failure_of(carry_out(run_proposal, proposal, Consent())))
     assert written(backend) == []
     reports = await confirm_and_run(proposal)
@@ -175,7 +175,7 @@ async def test_a_preview_that_is_no_longer_true_is_refused(
 ) -> None:
     await stop(backend)
     proposal = await propose_fixes(Context(backend, journal), [TRANSPORT])
-    assert proposal.stopped == ()
+    assert proposal.stakes.stopped == ()
     set_role(backend, "Started")
     await until(lambda: found(backend, "web1").state is VMState.RUNNING, "web1 running")
     assert isinstance(await failure_of(confirm_and_run(proposal)), Refused)

@@ -77,7 +77,7 @@ async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: J
     async with calm() as backend:
         context = Context(backend, journal, policy=MigrationPolicy(protect=False))
         proposal = await propose_change(context, planned(backend, ChangeKind.BAN, "web1"))
-        assert any("restarts the guest" in warning for warning in proposal.warnings)
+        assert any("restarts the guest" in warning for warning in proposal.briefing.warnings)
         backend.world.fail_next_migration("web1")
         error = await failure_of(confirm_and_run(proposal))
         assert "web1 was restarted without your consent" in error.what

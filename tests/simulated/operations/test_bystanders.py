@@ -39,7 +39,7 @@ async def test_refresh_holds_the_bystander_as_planned(
     proposal = await propose_change(Context(backend, journal), change)
     held = []
     await confirm(proposal, lambda _: held.append(found(backend, "cache").maintenance))
-    assert written_as_planned(backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
     assert any(held)
 
 
@@ -49,7 +49,7 @@ async def test_refresh_holds_a_dependent_that_is_newer_than_its_plan(
     backend.world.guest("cache").colocated_with = None
     change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
     proposal = await propose_change(Context(backend, journal), change)
-    assert "cache" not in str(proposal.commands)
+    assert "cache" not in str(proposal.work.commands)
     backend.world.guest("cache").after = ("web1",)
     backend.world.state.configured()
     held = []

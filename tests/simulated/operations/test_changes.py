@@ -82,7 +82,7 @@ async def test_stop_of_dependent_vms_is_named_and_needs_consent(journal: Journal
         backend.world.guest("web2").after = ("web1",)
         change = planned(backend, ChangeKind.STOP, "web1")
         proposal = await propose_change(Context(backend, journal), change)
-        assert {*proposal.stopped} == {change.vm, "web2"}
+        assert {*proposal.stakes.stopped} == {change.vm, "web2"}
         error = await failure_of(carry_out(run_proposal, proposal, Consent(("web1",))))
         assert isinstance(error, Refused) and "web2" in error.what
         assert written(backend) == []
@@ -179,7 +179,7 @@ async def test_a_node_whose_fencing_failed_is_confirmed_by_hand(journal: Journal
         await backend.refresh()
         change = planned(backend, ChangeKind.CONFIRM_FENCING, "charlie")
         proposal = await propose_change(Context(backend, journal), change)
-        assert {a.resource for a in proposal.actions if a.kind is ActionKind.START} == lost
+        assert {a.resource for a in proposal.work.actions if a.kind is ActionKind.START} == lost
         await make(backend, ChangeKind.CONFIRM_FENCING, "charlie", journal)
         assert all(found(backend, vm).state is VMState.RUNNING for vm in lost)
 
@@ -265,9 +265,9 @@ async def test_the_restart_of_a_resource_names_the_guests_that_need_it(
         proposal = await propose_change(
             Context(backend, journal), planned(backend, ChangeKind.RESTART, name)
         )
-        assert len(proposal.stopped) == (name != "fencing")
+        assert len(proposal.stakes.stopped) == (name != "fencing")
         await make(backend, ChangeKind.RESTART, name, journal)
-        assert rebooted(backend, before) == set(proposal.stopped)
+        assert rebooted(backend, before) == set(proposal.stakes.stopped)
 
 
 async def test_an_interrupted_restart_of_a_resource_is_finished(journal: Journal) -> None:

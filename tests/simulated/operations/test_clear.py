@@ -92,7 +92,7 @@ async def test_clear_deletes_old_history_before_a_vm_migrates_back(
     before, proposal = boots(backend), await shown(backend, journal)
     await confirm_and_run(proposal)
     assert str(history_commands.clear_node_history(VM, home)) in written(backend)
-    assert written_as_planned(backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
     await until(lambda: place(backend, VM) == home and not backend.cluster.migrations, "it home")
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
 
@@ -113,7 +113,7 @@ async def test_a_restart_that_was_not_shown_is_not_begun(
         [],
     )
     proposal = await shown(backend, journal)
-    assert proposal.stopped == (VM,)
+    assert proposal.stakes.stopped == (VM,)
     await confirm_and_run(proposal)
     assert found(backend, VM).constraints == ()
 

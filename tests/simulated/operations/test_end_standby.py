@@ -90,7 +90,7 @@ async def test_old_history_is_deleted_before_a_vm_fails_back(
     proposal = await propose_unstandby(Context(backend, journal), "charlie")
     await confirm_and_run(proposal)
     assert str(history_commands.clear_node_history("build-7", "charlie")) in written(backend)
-    assert written_as_planned(backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
     assert place(backend, "build-7") == "charlie"
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
 

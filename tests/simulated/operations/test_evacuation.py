@@ -100,7 +100,7 @@ async def test_the_commands_of_the_plan_are_what_is_sent(
 ) -> None:
     proposal = await propose_evacuation(Context(backend, journal), "charlie")
     await confirm_and_run(proposal)
-    assert written_as_planned(backend) == [str(command) for command in proposal.commands]
+    assert written_as_planned(backend) == [str(command) for command in proposal.work.commands]
 
 
 @BOTH
@@ -185,7 +185,7 @@ async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     proposal = await propose_evacuation(Context(backend, journal), "charlie", at_once=1)
-    assert proposal.stopped == ()
+    assert proposal.stakes.stopped == ()
     before = boots(backend)
 
     def spoil(report: Progress) -> None:
@@ -226,7 +226,7 @@ async def test_more_vms_migrate_at_once_only_if_cluster_and_line_allow_it(
         state.touch(guest)
     await backend.refresh()
     proposal = await propose_evacuation(Context(backend, journal), "charlie")
-    assert proposal.at_once == at_once
+    assert proposal.migrations.at_once == at_once
     if at_once > 2:
         before = boots(backend)
         await confirm_and_run(proposal)

@@ -120,7 +120,7 @@ async def test_a_node_with_an_unmanaged_domain_is_not_empty(backend, context):
     start_by_hand(backend.world.state, "scratch", "bravo")
     await backend.refresh()
     proposal = await propose_evacuation(context, "bravo")
-    assert any("scratch" in warning for warning in proposal.warnings)
+    assert any("scratch" in warning for warning in proposal.briefing.warnings)
     with pytest.raises(WorkflowFailed, match="scratch runs on bravo"):
         await confirm_and_run(proposal)
 
@@ -141,7 +141,7 @@ async def test_a_silent_node_is_only_marked_where_no_data_is_at_stake(backend, c
         lambda: propose(context, ChangeKind.END_MAINTENANCE, "web1"),
     ):
         proposal = await make()
-        assert proposal.not_checked or "into maintenance" in proposal.title
+        assert proposal.briefing.not_checked or "into maintenance" in proposal.title
         await run_proposal(proposal, Consent(), lambda _: None)
     assert backend.cluster.vm("web1").node == "bravo"
 
@@ -153,14 +153,17 @@ async def test_a_silent_replica_needs_consent_unless_the_login_can_never_ask(
     on_drbd(backend, "web1", connected())
     backend.failure = Facts("bravo", error="nothing came", denied=denied)
     move = await propose_move(context, ["web1"], "bravo")
-    assert (move.verdicts[0].title, move.needs_unchecked) == ("LIVE, NOT CHECKED", not denied)
+    assert (move.migrations.verdicts[0].title, move.stakes.needs_unchecked) == (
+        "LIVE, NOT CHECKED",
+        not denied,
+    )
 
 
 async def test_a_guest_that_has_vanished_may_run_on_a_silent_node(backend, context):
     await confirm_and_run(await propose(context, ChangeKind.MAINTENANCE, "web1"))
     backend.run_by_hand("web1", "bravo")
     backend.failure = Facts("bravo", error="nothing came")
-    assert (await propose(context, ChangeKind.END_MAINTENANCE, "web1")).needs_unchecked
+    assert (await propose(context, ChangeKind.END_MAINTENANCE, "web1")).stakes.needs_unchecked
 
 
 @pytest.mark.parametrize(
@@ -177,10 +180,10 @@ async def test_a_missing_answer_about_the_data_needs_a_consent_of_its_own(
 ):
     on_drbd(backend, "web1", connected())
     earlier = await propose_move(context, ["web1"], "bravo")
-    assert not earlier.not_checked
+    assert not earlier.briefing.not_checked
     backend.instead = instead
     proposal = await propose_move(context, ["web1"], "bravo")
-    assert proposal.verdicts[0].title == "LIVE, NOT CHECKED"
+    assert proposal.migrations.verdicts[0].title == "LIVE, NOT CHECKED"
     for each in (proposal, earlier):
         with pytest.raises((Refused, WorkflowFailed), match="not checked"):
             await run_proposal(each, Consent(), lambda _: None)
@@ -190,14 +193,17 @@ async def test_a_missing_answer_about_the_data_needs_a_consent_of_its_own(
 async def test_a_late_answer_about_the_data_is_asked_for_again(backend, context):
     on_drbd(backend, "web1", connected())
     backend.instead, backend.times = {drbd.PROC.name: ProbeResult()}, 1
-    assert not (await propose_move(context, ["web1"], "bravo")).not_checked
+    assert not (await propose_move(context, ["web1"], "bravo")).briefing.not_checked
     assert backend.times == 0
 
 
 async def test_another_late_answer_is_only_marked(backend, context):
     backend.instead = {"memory": ProbeResult()}
     proposal = await propose_move(context, ["web1"], "bravo")
-    assert (proposal.verdicts[0].title, proposal.needs_unchecked) == ("LIVE, NOT CHECKED", False)
+    assert (proposal.migrations.verdicts[0].title, proposal.stakes.needs_unchecked) == (
+        "LIVE, NOT CHECKED",
+        False,
+    )
 
 
 @pytest.mark.parametrize("live", [True, False])
@@ -221,9 +227,11 @@ async def test_a_start_on_the_other_side_of_a_split_needs_a_consent(backend, con
     await confirm_and_run(await propose(context, ChangeKind.PREFER, "web1", node))
     on_drbd(backend, "web1", connected())
     earlier = await propose(context, ChangeKind.START, "web1")
-    assert not earlier.not_checked
+    assert not earlier.briefing.not_checked
     on_drbd(backend, "web1", split(node))
-    assert (await propose(context, ChangeKind.START, "web1")).needs_unchecked is (node == "bravo")
+    assert (await propose(context, ChangeKind.START, "web1")).stakes.needs_unchecked is (
+        node == "bravo"
+    )
     if node == "bravo":
         with pytest.raises(Refused, match="whether web1 finds its newest data on bravo"):
             await run_proposal(earlier, Consent(), lambda _: None)
@@ -233,9 +241,9 @@ async def test_a_start_on_the_other_side_of_a_split_needs_a_consent(backend, con
 async def test_a_start_needs_a_consent_without_the_state_of_drbd(backend, context, answer):
     await confirm_and_run(await propose(context, ChangeKind.STOP, "web1"))
     await confirm_and_run(await propose(context, ChangeKind.PREFER, "web1", "bravo"))
-    assert not (await propose(context, ChangeKind.START, "web1")).not_checked
+    assert not (await propose(context, ChangeKind.START, "web1")).briefing.not_checked
     backend.instead = {drbd.PROC.name: answer}
-    assert (await propose(context, ChangeKind.START, "web1")).needs_unchecked
+    assert (await propose(context, ChangeKind.START, "web1")).stakes.needs_unchecked
 
 
 @pytest.mark.parametrize(("minutes", "faults"), [(1, 1), (12, 1), (12, 0)])
@@ -243,8 +251,10 @@ async def test_an_old_fault_is_in_the_plan_with_its_age(context, minutes, faults
     fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", impact=MIGRATION_FAILS)
     report = Report((fault,) * faults, at=time.time() - 60 * minutes)
     proposal = await propose_move(replace(context, report=report), ["web1"], "bravo")
-    assert sum("expected to fail" in step for step in proposal.steps) == faults
-    assert any("minutes ago" in text for text in proposal.warnings) is (minutes * faults > 3)
+    assert sum("expected to fail" in step for step in proposal.briefing.steps) == faults
+    assert any("minutes ago" in text for text in proposal.briefing.warnings) is (
+        minutes * faults > 3
+    )
 
 
 @pytest.mark.parametrize("sign_of_life", [{}, {"denied": True}, {"timed_out": True}])
@@ -252,4 +262,4 @@ async def test_a_slow_node_does_not_count_as_powered_off(backend, context, sign_
     backend.world.state.hosts["bravo"].unclean = True
     backend.failure = Facts("bravo", error="nothing came", **sign_of_life)
     proposal = await propose(context, ChangeKind.CONFIRM_FENCING, "bravo")
-    assert (proposal.refusal, proposal.needs_unchecked) == (None, bool(sign_of_life))
+    assert (proposal.refusal, proposal.stakes.needs_unchecked) == (None, bool(sign_of_life))

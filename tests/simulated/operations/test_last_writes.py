@@ -34,7 +34,7 @@ async def test_a_rolling_reboot_removes_no_mark_during_the_copy_of_a_colleague(
         backend.writer = HookedWriter(backend.writer, note)
         plan = await plan_rolling_reboot(backend, ["charlie"])
         proposal = await propose_reboot(context, plan)
-        await run_proposal(proposal, proposal.full_consent, lambda _: None)
+        await run_proposal(proposal, proposal.stakes.full_consent, lambda _: None)
         assert backend.world.guest("web1").completed_job and not during_copy
 
 

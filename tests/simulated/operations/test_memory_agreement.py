@@ -81,7 +81,7 @@ async def test_doctor_audit_and_evacuation_agree(journal, sizes, free):
     async with cluster_with(sizes, free) as backend:
         proposal = await propose_evacuation(Context(backend, journal), "charlie")
         assert (not proposal.plan.misfits) == fits
-        assert all(each.fits for each in proposal.overview.memory) == fits
+        assert all(each.fits for each in proposal.table.overview.memory) == fits
 
         # After a failure, as in a standby, Pacemaker chooses the nodes without regard to memory.
         by_standby = proposal.plan.loads(EvacuationWay.STANDBY)
@@ -94,7 +94,7 @@ async def test_doctor_audit_and_evacuation_agree(journal, sizes, free):
 async def test_ballooned_guests_can_be_evacuated_to_nodes_where_they_could_not_boot(journal):
     async with cluster_with([16] * 4, {"alpha": 8, "bravo": 8}, untouched=15) as backend:
         proposal = await propose_evacuation(Context(backend, journal), "charlie")
-        assert len(proposal.plan.moves) == 4 and not proposal.overfilled
+        assert len(proposal.plan.moves) == 4 and not proposal.stakes.overfilled
         assert not await doctor_finds_room(backend)
         assert not await audit_finds_room(backend)
 

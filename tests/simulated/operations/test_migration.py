@@ -80,7 +80,7 @@ async def test_a_live_move_is_followed_proven_cleared_and_closed(
     )  # fmt: skip
     assert backend.world.guest(LIVE).boots == boots
     assert await configured(backend) == before
-    assert [str(command) for command in plan.commands] == written_as_planned(backend), (
+    assert [str(command) for command in plan.work.commands] == written_as_planned(backend), (
         "as confirmed"
     )
     assert unfinished(journal) == []
@@ -128,7 +128,7 @@ async def test_a_confirmed_reboot_is_carried_out(
 ) -> None:
     target = elsewhere(backend, COLD)
     plan = await planned_move(backend, COLD, target, journal)
-    assert (plan.verdicts[0].kind, plan.stopped) == (VerdictKind.REBOOT, (COLD,))
+    assert (plan.migrations.verdicts[0].kind, plan.stakes.stopped) == (VerdictKind.REBOOT, (COLD,))
     reports = await confirm_and_run(plan)
     assert reports[-1].text == f"{COLD} is on {target} (restarted, as confirmed)"
     assert found(backend, COLD).node == target
@@ -217,7 +217,7 @@ async def test_a_change_that_changes_nothing_for_the_vm_is_no_obstacle(
 
 async def test_a_refused_plan_sends_nothing(backend: SimulatedBackend, journal: Journal) -> None:
     plan = await planned_move(backend, LIVE, found(backend, LIVE).node or "", journal)
-    assert plan.verdicts[0].kind is VerdictKind.REFUSED
+    assert plan.migrations.verdicts[0].kind is VerdictKind.REFUSED
     error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, Refused) and "already" in str(error)
     assert (written(backend), unfinished(journal)) == ([], [])
@@ -291,7 +291,7 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     backend.world.state.configured()
     await backend.refresh()
     plan = await planned_move(backend, COLD, target, journal)
-    assert plan.verdicts[0].returns_to == home
+    assert plan.migrations.verdicts[0].returns_to == home
     await cut_short(at(Stage.FOLLOWING), confirm, plan)
     said = "; ".join(await next_start(backend, journal))
     assert "its constraint remains" in said and f"vmferry clear {COLD}" in said

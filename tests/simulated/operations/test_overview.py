@@ -18,7 +18,7 @@ VMS = ("web1", "gitlab")
 
 
 def fates(proposal):
-    return {row.vm: row.fate for row in proposal.overview.rows if not row.fate.is_routine}
+    return {row.vm: row.fate for row in proposal.table.overview.rows if not row.fate.is_routine}
 
 
 @pytest.mark.parametrize("overfill", [False, True])
@@ -53,12 +53,14 @@ async def test_a_drafts_row_cannot_hide_a_restart(backend, journal):
 async def test_the_memory_afterwards_is_what_the_plan_has_said(backend, journal):
     proposal = await propose_move(Context(backend, journal), VMS, "bravo")
     await confirm_and_run(proposal)
-    assert len(proposal.overview.memory) > 1
-    for each in proposal.overview.memory:
+    assert len(proposal.table.overview.memory) > 1
+    for each in proposal.table.overview.memory:
         assert each.total - each.free_after == backend.cluster.node(each.node).memory_used_bytes
 
 
 async def test_a_stop_that_was_not_requested_is_the_headline(backend, journal):
     proposal = await propose_move(Context(backend, journal), VMS, "bravo")
-    draft = replace(proposal, stopped=(*VMS, "mail"), requested=VMS)
-    assert add_overview(backend.cluster, draft).effects[0].text == "This also stops mail"
+    draft = replace(
+        proposal, stakes=replace(proposal.stakes, stopped=(*VMS, "mail"), requested=VMS)
+    )
+    assert add_overview(backend.cluster, draft).briefing.effects[0].text == "This also stops mail"

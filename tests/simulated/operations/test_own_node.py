@@ -37,7 +37,7 @@ async def propose(backend, journal, *nodes, **options):
 
 
 def warning(proposal):
-    return "".join(text for text in proposal.warnings if "vmferry runs" in text)
+    return "".join(text for text in proposal.briefing.warnings if "vmferry runs" in text)
 
 
 def reboots(journal, backend):
@@ -48,7 +48,7 @@ async def test_own_node_is_rebooted_after_the_dc(backend, journal):
     await run_on(backend, "bravo")
     proposal = await propose(backend, journal)
     assert proposal.title == "Reboot charlie, alpha, bravo"
-    assert "bravo last because vmferry runs there" in proposal.effects[0].text
+    assert "bravo last because vmferry runs there" in proposal.briefing.effects[0].text
     assert "When bravo is back, run `vmferry rolling-reboot --continue`" in warning(proposal)
     reports = await confirm_and_run(proposal)
     assert reboots(journal, backend) == ["charlie", "alpha", "bravo"]

@@ -79,7 +79,7 @@ async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     assert max(map(len, seen)) == 2
     assert all({vms[0], small} in seen for small in vms[1:])
     assert len(written(backend)) == 2
-    assert written_as_planned(backend) == [*map(str, plan.commands)]
+    assert written_as_planned(backend) == [*map(str, plan.work.commands)]
 
 
 @pytest.mark.parametrize("may_delete", [True, False])
@@ -93,7 +93,7 @@ async def test_the_way_back_clears_all_histories_first(backend, journal, monkeyp
     await queue_of(plan).run(lambda _: fragile.append(has_fragile_copy(backend.cluster)))
     assert (list_arrived(backend, vms), any(fragile)) == ([], False)
     assert sum("--refresh" in each for each in written(backend)) == (0 if may_delete else 6)
-    assert str(plan.commands[0]) == written(backend)[2]
+    assert str(plan.work.commands[0]) == written(backend)[2]
 
 
 async def test_a_stop_lets_only_the_running_copies_end(backend, journal):

@@ -139,9 +139,17 @@ def both_texts(proposal: AnyProposal, capsys: pytest.CaptureFixture[str]) -> tup
 async def test_both_front_ends_show_all_warnings_and_commands(context, operation, capsys):
     whole = await propose(context, operation)
     for proposal in filter(None, (whole, whole.fallback)):
-        warnings, sent = [*proposal.warnings, *proposal.risks], [*map(str, proposal.commands)]
+        warnings, sent = (
+            [*proposal.briefing.warnings, *proposal.briefing.risks],
+            [*map(str, proposal.work.commands)],
+        )
         assert sent and proposal.refusal is None
-        expected = (*warnings, *sent, *proposal.stopped, *(e.text for e in proposal.effects))
+        expected = (
+            *warnings,
+            *sent,
+            *proposal.stakes.stopped,
+            *(e.text for e in proposal.briefing.effects),
+        )
         for shown in both_texts(proposal, capsys):
             assert [each for each in expected if each not in shown] == []
         document = proposal_document(proposal)
@@ -178,7 +186,7 @@ async def test_the_board_moves_by_the_same_commands_as_the_command_line(context)
     assert not (await table.proposal()).switches
     await table.confirm()
     await table.ui.close()
-    assert written_as_planned(context.backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(context.backend) == [*map(str, proposal.work.commands)]
 
 
 async def test_nothing_is_sent_without_consent_for_each_guest(context):
@@ -309,7 +317,7 @@ async def test_a_domain_that_pacemaker_does_not_know_keeps_a_node_from_being_emp
     start_by_hand(backend.world.state, "scratch", "charlie")
     async with living(backend):
         proposal = await propose_evacuation(Context(backend, journal), "charlie")
-        assert any("scratch" in warning for warning in proposal.warnings)
+        assert any("scratch" in warning for warning in proposal.briefing.warnings)
         assert "scratch" in (await failure_of(confirm_and_run(proposal))).what
 
 
@@ -319,8 +327,8 @@ async def test_an_evacuation_names_the_vm_that_its_moves_displace(journal):
         dialog, before = proposal_dialog(proposal, print), boots(backend)
         assert "3 VMs on alpha" in text(dialog)
         assert "migrate db-replica from bravo to alpha" in text(dialog)
-        assert "STOP" in dialog.words and "db-replica" in proposal.stopped
-        assert not any("(it is in standby)" in warning for warning in proposal.warnings)
+        assert "STOP" in dialog.words and "db-replica" in proposal.stakes.stopped
+        assert not any("(it is in standby)" in warning for warning in proposal.briefing.warnings)
         reports = await confirm_and_run(proposal.fallback)
         assert "db-replica has migrated onto alpha" in reports[-1].text
         assert boots(backend) == before
@@ -347,7 +355,7 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
     follower.colocated_with, node = leader.id, follower.host
     async with living(backend):
         proposal = await propose_evacuation(Context(backend, journal), node)
-        assert not proposal.fallback.stopped
+        assert not proposal.fallback.stakes.stopped
         await confirm_and_run(proposal.fallback)
         assert (leader.host, follower.boots) == (node, 1)
         await confirm_and_run(await propose_evacuation(Context(backend, journal), node))
@@ -367,10 +375,13 @@ async def test_findings_of_the_doctor_are_in_the_plan_with_their_age(journal, mi
         report = replace(context.report, at=time.time() - 60 * minutes)
         failing = await propose_move(replace(context, report=report), ["web1"], "bravo")
         routine = await propose_move(replace(context, report=report), ["web1"], "charlie")
-    assert failing.stopped == ("web1",) and "expected to fail" in failing.steps[1]
-    assert "to shut down" in " ".join(failing.risks)
+    assert failing.stakes.stopped == ("web1",) and "expected to fail" in failing.briefing.steps[1]
+    assert "to shut down" in " ".join(failing.briefing.risks)
     age = f"the doctor examined the cluster {minutes} minutes ago"
-    assert (age in failing.warnings, age in routine.warnings) == (bool(minutes), False)
+    assert (age in failing.briefing.warnings, age in routine.briefing.warnings) == (
+        bool(minutes),
+        False,
+    )
 
 
 async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journal, monkeypatch):
@@ -399,4 +410,4 @@ async def test_an_evacuation_names_the_guest_that_moves_along_and_cannot_be_held
         companion.colocated_with, companion.after = "web1", ("web1",)
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
     for failed, others in (("web1", {"dns1"}), ("dns1", set())):
-        assert warned_of({"warnings": proposal.warnings}, failed) == others
+        assert warned_of({"warnings": proposal.briefing.warnings}, failed) == others

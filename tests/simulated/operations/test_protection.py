@@ -29,7 +29,9 @@ async def test_protected_vm_is_not_protected_again(
 ) -> None:
     await carry_out(move, backend, "web1", "charlie", journal, protect=True)
     again = await planned_move(backend, "web1", "bravo", journal, protect=True)
-    assert again.commands == (await planned_move(backend, "web1", "bravo", journal)).commands
+    assert (
+        again.work.commands == (await planned_move(backend, "web1", "bravo", journal)).work.commands
+    )
 
 
 async def test_the_allowed_downtime_reaches_the_copy(

@@ -92,7 +92,7 @@ async def test_the_commands_of_a_plan_for_several_are_what_the_queue_sends(
 ) -> None:
     plan = await planned_move(backend, SEVERAL, "bravo", journal, MigrationPolicy(protect=protect))
     await carry_out(queue_of(plan).run)
-    assert sorted(written_as_planned(backend)) == sorted(map(str, plan.commands))
+    assert sorted(written_as_planned(backend)) == sorted(map(str, plan.work.commands))
 
 
 async def test_each_move_keeps_its_constraint_or_does_not(
@@ -171,7 +171,7 @@ async def test_old_history_on_the_target_is_deleted_first(
     await carry_out(queue_of(plan).run)
     sent = written_as_planned(backend)[before:]
     assert str(history_commands.clear_node_history("web1", home)) in sent
-    assert sent == [str(command) for command in plan.commands]
+    assert sent == [str(command) for command in plan.work.commands]
 
 
 async def test_nothing_is_sent_during_a_colleagues_migration(
@@ -237,7 +237,7 @@ async def test_a_reboot_that_was_confirmed_is_carried_out(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     plan = await planned_move(backend, "legacy-erp", "bravo", journal)
-    assert plan.stopped == ("legacy-erp",)
+    assert plan.stakes.stopped == ("legacy-erp",)
     await carry_out(queue_of(plan).run)
     assert place(backend, "legacy-erp") == "bravo"
 
@@ -356,7 +356,7 @@ async def test_vms_that_go_together_may_take_each_other_along(
     vms = (str(pair[0]), pair[1])
     target = next(n.name for n in backend.cluster.nodes if n.name != place(backend, vms[0]))
     plan = await planned_move(backend, vms, target, journal)
-    assert plan.verdicts[0].kind is VerdictKind.LIVE
+    assert plan.migrations.verdicts[0].kind is VerdictKind.LIVE
     await carry_out(queue_of(plan).run)
     assert [place(backend, vm) for vm in vms] == [target, target]
     home = next(n.name for n in backend.cluster.nodes if n.name != target)

@@ -116,7 +116,7 @@ async def test_new_finding_of_the_doctor_stops_a_queued_move(
         return replace(verdict, kind=VerdictKind.REBOOT, reasons=why, reboots=verdict.vms)
 
     plan = await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED)
-    path = partial(safe_path, plan, plan.full_consent)
+    path = partial(safe_path, plan, plan.stakes.full_consent)
     queue = MoveQueue(backend, moves_of(plan), path, advised=advised)
     error = await failure_of(carry_out(queue.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)

@@ -39,7 +39,7 @@ async def propose(backend, journal, edits=NO_EDITS, **choices):
 
 
 def row_of(proposal, vm):
-    return next(row for row in proposal.overview.rows if row.vm == vm)
+    return next(row for row in proposal.table.overview.rows if row.vm == vm)
 
 
 def all_to_bravo(backend):
@@ -55,9 +55,9 @@ async def test_the_peaks_are_those_of_the_run(backend, journal):
         for node in backend.cluster.nodes:
             peaks[node.name] = max(peaks[node.name], node.memory_used_bytes or 0)
 
-    await run_proposal(proposal, proposal.full_consent, measure)
+    await run_proposal(proposal, proposal.stakes.full_consent, measure)
     grown = {node: peak - used[node] for node, peak in peaks.items() if peak > used[node]}
-    assert grown and grown == {each.node: each.added for each in proposal.overview.memory}
+    assert grown and grown == {each.node: each.added for each in proposal.table.overview.memory}
 
 
 async def test_the_vms_of_different_turns_need_no_room_together(backend, journal):
@@ -65,18 +65,22 @@ async def test_the_vms_of_different_turns_need_no_room_together(backend, journal
     leave_room(backend, bravo=max(counts.values()) * SIZE)
     await backend.refresh()
     proposal = await propose(backend, journal, all_to_bravo(backend))
-    [peak] = proposal.overview.memory
+    [peak] = proposal.table.overview.memory
     assert {*proposal.plan.reboot.nodes} == {*counts}
     assert (peak.node, peak.free_after) == ("bravo", 0)
     assert counts[peak.while_empty] == max(counts.values())
-    assert not proposal.overfilled and not [each for each in proposal.warnings if "room" in each]
+    assert not proposal.stakes.overfilled and not [
+        each for each in proposal.briefing.warnings if "room" in each
+    ]
 
 
 async def test_a_peak_that_overfills_needs_consent(backend, journal):
     proposal = await propose(backend, journal, all_to_bravo(backend))
     leave_room(backend, bravo=0)
     await backend.refresh()
-    assert add_overview(backend.cluster, replace(proposal, overview=None)).overfilled == ("bravo",)
+    assert add_overview(
+        backend.cluster, replace(proposal, table=replace(proposal.table, overview=None))
+    ).stakes.overfilled == ("bravo",)
 
 
 @pytest.mark.parametrize("target", ["bravo", "charlie"])
@@ -85,7 +89,7 @@ async def test_a_vm_waits_on_the_node_that_was_chosen(backend, journal, target):
     assert row_of(proposal, "web1").target == target
     seen = set()
     await run_proposal(
-        proposal, proposal.full_consent, lambda _: seen.add(found(backend, "web1").node)
+        proposal, proposal.stakes.full_consent, lambda _: seen.add(found(backend, "web1").node)
     )
     assert seen - {None} == {"alpha", target}
 
@@ -112,4 +116,6 @@ async def test_a_target_for_a_restart_is_not_ignored_in_silence(backend, journal
     await backend.refresh()
     edits = PlanEdits(targets={"web1": "bravo"})
     proposal = await propose(backend, journal, edits, restarted=["web1"])
-    assert any("no target can be chosen for web1" in each.text for each in proposal.effects)
+    assert any(
+        "no target can be chosen for web1" in each.text for each in proposal.briefing.effects
+    )

@@ -81,7 +81,7 @@ async def test_a_move_without_probes_says_what_it_cannot_prevent_and_arrives(
     before = boots(backend)
     for target in (elsewhere(backend), place(backend, VM) or ""):
         plan = await planned_move(backend, VM, target, journal)
-        risks = (*plan.warnings, *plan.risks)
+        risks = (*plan.briefing.warnings, *plan.briefing.risks)
         assert any("cannot prevent it: enable-startup-probes" in risk for risk in risks)
         await confirm_and_run(plan)
         assert place(backend, VM) == target

@@ -58,7 +58,7 @@ async def test_restarted_guests_stay_on_their_node(crowded, journal, vms):
     assert rebooted(crowded, booted) == set(vms)
     assert places(crowded) == before
     assert await configured(crowded) == cib
-    assert written_as_planned(crowded)[earlier:] == [*map(str, proposal.commands)]
+    assert written_as_planned(crowded)[earlier:] == [*map(str, proposal.work.commands)]
 
 
 async def test_a_dependent_that_restarts_too_stays_on_its_node(crowded, journal):

@@ -152,7 +152,9 @@ async def test_the_forecast_of_a_rolling_reboot_is_that_of_its_moves_there_and_b
     context = Context(backend, journal)
     evacuation = await propose_evacuation(context, "charlie")
     reboot = await propose_reboot(context, await plan_rolling_reboot(backend, ["charlie"]))
-    assert reboot.safeguards.forecasts == evacuation.safeguards.forecasts
+    assert reboot.migrations.safeguards.forecasts == evacuation.migrations.safeguards.forecasts
     assert reboot.duration_s == 2 * evacuation.duration_s
-    assert reboot.duration_s > 2 * max(each.expected_s for each in reboot.safeguards.forecasts)
-    assert "there and back" in reboot.forecast[-1]
+    assert reboot.duration_s > 2 * max(
+        each.expected_s for each in reboot.migrations.safeguards.forecasts
+    )
+    assert "there and back" in reboot.briefing.forecast[-1]

@@ -40,7 +40,7 @@ async def propose(backend, journal, kind, vms=BOTH, left_out=()):
 
 
 async def confirm(proposal):
-    return await carry_out(run_proposal, proposal, proposal.full_consent)
+    return await carry_out(run_proposal, proposal, proposal.stakes.full_consent)
 
 
 def stopped(backend):
@@ -51,7 +51,7 @@ async def test_one_write_stops_several_and_one_undo_starts_only_those(journal):
     async with calm() as backend:
         vms = (*BOTH, "staging", "vpn")
         proposal = await propose(backend, journal, ChangeKind.STOP, vms, left_out=["vpn"])
-        assert [(row.vm, row.why) for row in proposal.rows] == [("staging", "is stopped")]
+        assert [(row.vm, row.why) for row in proposal.table.rows] == [("staging", "is stopped")]
         with pytest.raises(Refused, match="web2"):
             await carry_out(run_proposal, proposal, Consent(("web1",)))
         await confirm(proposal)
@@ -66,9 +66,9 @@ async def test_a_start_foresees_the_memory_of_stopped_vms_and_asks_if_it_is_shor
     async with calm() as backend:
         await confirm(await propose(backend, journal, ChangeKind.STOP))
         roomy = await propose(backend, journal, ChangeKind.START)
-        assert roomy.overview.memory and not roomy.overfilled
+        assert roomy.table.overview.memory and not roomy.stakes.overfilled
         await confirm(roomy)
-        for each in roomy.overview.memory:
+        for each in roomy.table.overview.memory:
             assert each.total - each.free_after == backend.cluster.node(each.node).memory_used_bytes
         await confirm(await propose(backend, journal, ChangeKind.STOP))
         leave_room(backend, alpha=0, bravo=0, charlie=0)
@@ -87,7 +87,7 @@ async def test_each_kind_sends_what_its_plan_shows(journal, kind):
         before, proposal = boots(backend), await propose(backend, journal, ChangeKind(kind))
         reports = await confirm(proposal)
         assert "web1 and web2" in reports[-1].text
-        assert written_as_planned(backend) == [*map(str, proposal.commands)]
+        assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
         assert rebooted(backend, before) == ({*BOTH} if kind == "restart" else set())
         assert not unfinished(journal) and not backend.cluster.records
 
@@ -95,7 +95,7 @@ async def test_each_kind_sends_what_its_plan_shows(journal, kind):
 async def test_the_next_run_finishes_an_interrupted_restart(journal):
     async with calm() as backend:
         before, proposal = boots(backend), await propose(backend, journal, ChangeKind.RESTART)
-        await cut_short(at(Stage.FOLLOWING), run_proposal, proposal, proposal.full_consent)
+        await cut_short(at(Stage.FOLLOWING), run_proposal, proposal, proposal.stakes.full_consent)
         [entry] = interrupted(backend, journal)
         await carry_out(resume, backend, entry)
         assert rebooted(backend, before) == {*BOTH} and stopped(backend) == {"staging"}
@@ -104,7 +104,7 @@ async def test_the_next_run_finishes_an_interrupted_restart(journal):
 async def test_the_next_run_does_not_stop_a_vm_that_was_started_meanwhile(journal):
     async with calm() as backend:
         proposal = await propose(backend, journal, ChangeKind.STOP)
-        await cut_short(at(Stage.FOLLOWING), run_proposal, proposal, proposal.full_consent)
+        await cut_short(at(Stage.FOLLOWING), run_proposal, proposal, proposal.stakes.full_consent)
         await backend.advance(60)
         typed(backend, *proposal.plan[0].undo[0].command.argv)
         await backend.advance(60)
@@ -132,8 +132,8 @@ async def test_the_constraints_of_several_vms_are_cleared(journal):
         await confirm(await propose(backend, journal, ChangeKind.PREFER))
         proposal = await propose_clears(Context(backend, journal), (*BOTH, "vpn"))
         await confirm(proposal)
-        assert [row.vm for row in proposal.rows] == ["vpn"] and not left_behind(backend)
-        assert written_as_planned(backend)[2:] == [*map(str, proposal.commands)]
+        assert [row.vm for row in proposal.table.rows] == ["vpn"] and not left_behind(backend)
+        assert written_as_planned(backend)[2:] == [*map(str, proposal.work.commands)]
 
 
 async def test_several_vms_are_fixed(journal):
@@ -154,4 +154,4 @@ async def test_several_vms_are_fixed(journal):
         proposal = await propose_fits(Context(backend, journal), BOTH)
         await confirm(proposal)
         assert all(found(backend, vm).live_migration.possible for vm in BOTH)
-        assert written_as_planned(backend) == [*map(str, proposal.commands)]
+        assert written_as_planned(backend) == [*map(str, proposal.work.commands)]

@@ -336,7 +336,7 @@ async def test_an_evacuation_says_before_and_afterwards_that_the_node_must_stay_
 ) -> None:
     backend.count_votes_as("device-gone")
     proposal = await propose_evacuation(Context(backend, journal), "alpha")
-    assert any(text.startswith("do not reboot alpha") for text in proposal.warnings)
+    assert any(text.startswith("do not reboot alpha") for text in proposal.briefing.warnings)
     assert "do not reboot alpha" in (await confirm_and_run(proposal))[-1].text
 
 
@@ -364,7 +364,7 @@ async def test_no_operation_takes_down_the_only_disk(
     left_out = (await plan_rolling_reboot(backend)).left_out
     assert left_out.keys() == {holder} and f"only {holder} has the data" in left_out[holder]
     proposal = await propose_evacuation(Context(backend, journal, report=report), holder)
-    assert any(text.startswith(f"do not reboot {holder}") for text in proposal.warnings)
+    assert any(text.startswith(f"do not reboot {holder}") for text in proposal.briefing.warnings)
 
 
 async def test_no_standby_stops_the_only_disk(backend: SmallCluster, journal: Journal) -> None:

@@ -69,7 +69,7 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
         ):
             assert backend.world.execute(command.argv).exit_status == 0
         await backend.refresh()
-        assert plan.version != backend.cluster.version
+        assert plan.work.version != backend.cluster.version
         silence(backend, 0.5)
         await backend.refresh()
 

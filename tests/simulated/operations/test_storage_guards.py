@@ -131,7 +131,7 @@ async def test_a_requested_pause_is_continued_without_further_consent(backend, j
     plan = await plan_rolling_reboot(backend, ["bravo"], pauses=[Pause.BEFORE])
     await carry_out(rolling_reboot, backend, plan, journal)
     rest = await propose_rest(Context(backend, journal))
-    assert rest.not_checked
+    assert rest.briefing.not_checked
     await carry_out(run_proposal, rest, Consent())
     assert backend.count_reboots() == 1
 
@@ -142,7 +142,7 @@ async def test_a_pause_after_the_update_is_no_consent_to_an_unchecked_update(bac
     with pytest.raises(WorkflowFailed, match="Ceph"):
         await carry_out(rolling_reboot, backend, plan, journal)
     rest = await propose_rest(Context(backend, journal))
-    assert rest.needs_unchecked
+    assert rest.stakes.needs_unchecked
 
 
 async def test_a_fence_test_needs_consent_if_nobody_can_tell(backend, journal):
@@ -153,7 +153,7 @@ async def test_a_fence_test_needs_consent_if_nobody_can_tell(backend, journal):
     with pytest.raises(Refused, match="whether Ceph"):
         await confirm_and_run(earlier)
     proposal = await propose_fence_test(Context(backend, journal), "bravo")
-    assert proposal.needs_unchecked
+    assert proposal.stakes.needs_unchecked
     await confirm_and_run(proposal)
     assert backend.count_reboots() == 1
 

@@ -72,7 +72,7 @@ class Scene:
         self.proposal = await planned_move(
             self.backend, VM, TARGET, self.journal, how, protect=permanent
         )
-        return self.proposal.safeguards
+        return self.proposal.migrations.safeguards
 
     async def run(self):
         return await confirm_and_run(self.proposal)
@@ -102,11 +102,14 @@ async def test_a_move_sends_what_was_shown_and_its_result_gives_the_next_plan_a_
     arrival = (await scene.run())[-1]
     await scene.check(TARGET)
     sent = written_as_planned(scene.backend)
-    assert sent == [*map(str, scene.proposal.commands)]
+    assert sent == [*map(str, scene.proposal.work.commands)]
     assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
-    assert shown.forecasts[0].expected_s is None and "to copy" in scene.proposal.outlook.notes[0]
+    assert (
+        shown.forecasts[0].expected_s is None
+        and "to copy" in scene.proposal.migrations.outlook.notes[0]
+    )
     back = await planned_move(scene.backend, VM, SOURCE, scene.journal)
-    [forecast] = back.safeguards.forecasts
+    [forecast] = back.migrations.safeguards.forecasts
     assert forecast.expected_s == pytest.approx(arrival.result.duration_s, rel=0.05)
 
 
@@ -139,7 +142,7 @@ async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
     none = dict.fromkeys(("migrate_to_timeout_s", "migrate_from_timeout_s", "stop_timeout_s"))
     await scene.given(memory_bytes=2500 * MiB, **none)
     await scene.plan()
-    assert "a timeout of 120 s" in " ".join(scene.proposal.forecast)
+    assert "a timeout of 120 s" in " ".join(scene.proposal.briefing.forecast)
     assert (await scene.run())[-1].result.duration_s > 20
     await scene.check(TARGET)
 
@@ -156,8 +159,8 @@ async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
     await scene.given(parameters={"migrate_options": "--abort-on-error"})
     scene.get_busy(300)
     await scene.plan()
-    assert "will not finish" in scene.proposal.outlook.warnings[0]
-    assert "--abort-on-error --auto-converge" in " ".join(map(str, scene.proposal.commands))
+    assert "will not finish" in scene.proposal.migrations.outlook.warnings[0]
+    assert "--abort-on-error --auto-converge" in " ".join(map(str, scene.proposal.work.commands))
     copies = [each.migration for each in await scene.run() if each.migration]
     assert any(each.throttle_percent for each in copies)
     assert max(each.rate_bytes_per_s or 0 for each in copies) == 100 * MiB
@@ -246,7 +249,7 @@ async def test_a_move_that_cannot_be_protected_says_so_and_works(scene, obstacle
         await scene.backend.writer.send(cib_commands.set_option(obstacle, "false"))
     await scene.given()
     await scene.plan()
-    [warning] = scene.proposal.outlook.warnings
+    [warning] = scene.proposal.migrations.outlook.warnings
     assert obstacle in warning and "may restart the guest" in warning
     await scene.run()
     assert not any("on-fail" in each for each in written(scene.backend))
@@ -265,7 +268,10 @@ async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):
     plan = await plan_evacuation(scene.backend, SOURCE, context.report)
     assert VM in [move.vm for move in plan.moves]
     proposal = await propose_move(context, [VM], TARGET)
-    assert (proposal.verdicts[0].kind, proposal.warnings) == (VerdictKind.LIVE, ())
+    assert (proposal.migrations.verdicts[0].kind, proposal.briefing.warnings) == (
+        VerdictKind.LIVE,
+        (),
+    )
     await carry_out(run_proposal, proposal, Consent())
     await scene.check(TARGET)
 

@@ -37,8 +37,8 @@ async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, mov
     proposal = await planned_move(backend, moved, "bravo", journal)
     await confirm(proposal, look)
     assert [*filter(None, copies)] == [("dns1",), ("web1",)]
-    assert not any(warned_of({"warnings": proposal.warnings}, vm) for vm in PAIR)
-    assert written_as_planned(backend) == [*map(str, proposal.commands)]
+    assert not any(warned_of({"warnings": proposal.briefing.warnings}, vm) for vm in PAIR)
+    assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
     assert await configured(backend) == before
 
 
@@ -79,7 +79,7 @@ async def test_an_evacuation_holds_a_vm_during_the_copy_that_it_is_ordered_after
 async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, journal, moved):
     backend.world.guest("dns1").after = ("web1",)
     proposal = await planned_move(backend, moved, "bravo", journal)
-    assert warned_of({"warnings": proposal.warnings}, "web1") == {"dns1"}
+    assert warned_of({"warnings": proposal.briefing.warnings}, "web1") == {"dns1"}
     backend.world.state.hosts["alpha"].bandwidth_bytes_per_s = 1 << 17
     error = await failure_of(confirm(proposal, lambda _: None))
     assert "the migration of web1 was aborted" in str(error)

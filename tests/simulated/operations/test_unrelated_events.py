@@ -261,7 +261,7 @@ async def test_a_skipped_vm_that_runs_again_gets_its_move_before_the_standby(con
     reports = []
     at_first_write(backend, stop("build-7"))
     once(backend, lambda: "build-7" in notes(reports), start)
-    await run_proposal(proposal, proposal.full_consent, reports.append)
+    await run_proposal(proposal, proposal.stakes.full_consent, reports.append)
     assert any(each.text.startswith("moving build-7 to") for each in reports)
     assert reports[-1].text.startswith("charlie is in standby and empty")
 
@@ -274,7 +274,7 @@ async def failback(context):
 
 async def test_a_failback_does_without_a_vm_that_was_stopped(context):
     proposal = await failback(context)
-    last = proposal.verdicts[-1].vms[0]
+    last = proposal.migrations.verdicts[-1].vms[0]
     at_first_write(context.backend, stop(last))
     assert (await confirm_and_run(proposal))[-1].text.endswith(f"moved; skipped {last}")
 
@@ -313,8 +313,8 @@ async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at
     if is_at_plan:
         back_up(context.backend, "build-7", 90)
     proposal = await propose(context)
-    assert not proposal.stopped and not proposal.expected_failures
-    assert any("build-7 has to wait" in each for each in proposal.warnings) == is_at_plan
+    assert not proposal.stakes.stopped and not proposal.migrations.expected_failures
+    assert any("build-7 has to wait" in each for each in proposal.briefing.warnings) == is_at_plan
     back_up(context.backend, "build-7", 90)
     reports = await confirm_and_run(proposal)
     arrivals = [each.vm for each in reports if each.result]
@@ -325,7 +325,7 @@ async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
 async def test_a_failback_moves_a_vm_with_a_backup_last(context, is_at_plan):
     proposal = await failback(context)
-    first = proposal.verdicts[0].vms[0]
+    first = proposal.migrations.verdicts[0].vms[0]
     back_up(context.backend, first, 90)
     if is_at_plan:
         proposal = await propose_failback(context, "charlie")
@@ -352,7 +352,7 @@ async def test_an_endless_backup_keeps_only_its_own_vm_on_the_node(context):
     proposal = await evacuation(context)
     back_up(context.backend, "build-7", 7200)
     with pytest.raises(WorkflowFailed) as raised:
-        await run_proposal(proposal, proposal.full_consent, lambda _: None)
+        await run_proposal(proposal, proposal.stakes.full_consent, lambda _: None)
     assert raised.value.what == (
         "charlie is not in standby, and has build-7 on it; "
         "build-7 cannot migrate while a backup job is running"

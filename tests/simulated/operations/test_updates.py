@@ -36,12 +36,14 @@ def charlie(context):
 async def begin(context, update, on_output=lambda _: None, nodes=("charlie",), **choices):
     plan = await plan_rolling_reboot(context.backend, nodes, update=update, **choices)
     proposal = await propose_reboot(context, plan)
-    await run_proposal(proposal, proposal.full_consent, lambda p: p.is_output and on_output(p))
+    await run_proposal(
+        proposal, proposal.stakes.full_consent, lambda p: p.is_output and on_output(p)
+    )
 
 
 async def go_on(context, **choices):
     proposal, reports = await propose_rest(context, **choices), []
-    await run_proposal(proposal, proposal.full_consent, reports.append)
+    await run_proposal(proposal, proposal.stakes.full_consent, reports.append)
     return reports[-1].text
 
 
@@ -69,7 +71,7 @@ async def test_a_failed_update_leaves_the_node_empty_until_one_succeeds(context,
     with pytest.raises(WorkflowFailed, match=r"-2\.log"):
         await go_on(context)
     with pytest.raises(Refused, match="since this plan"):
-        await run_proposal(stale, stale.full_consent, lambda _: None)
+        await run_proposal(stale, stale.stakes.full_consent, lambda _: None)
     assert (charlie.standby, charlie.boots) == (True, 1)
     await go_on(context, update="upgrade")
     assert (commands_on(charlie), charlie.boots) == (["false", "false", "upgrade"], 2)

@@ -257,7 +257,9 @@ async def test_a_batch_blocks_neither_moves_nor_the_fix_of_another_vm(table, bac
     table.runner.under_way.append(running_action(batch))
     assert table.queue.objection() is None
     for vm, is_refused in (("web1", True), ("mail", False)):
-        dialog = PlanEditor(table.runner).dialog(replace(batch, fixable=(vm,)), print)
+        dialog = PlanEditor(table.runner).dialog(
+            replace(batch, table=replace(batch.table, fixable=(vm,))), print
+        )
         *_, fix = dialog.row_actions([vm])
         fix.act(print)
         assert ("vmferry is still" in text(await table.proposal())) is is_refused

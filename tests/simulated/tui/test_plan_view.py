@@ -46,7 +46,9 @@ async def test_harm_among_300_vms_is_on_the_first_screen(backend, journal):
         async def make(_variant):
             proposal = await propose_move(runner.context, ["web1", "legacy-erp"], "bravo")
             overview = Overview(tuple(rows), memory=memory)
-            return proposal_dialog(replace(proposal, overview=overview), print)
+            return proposal_dialog(
+                replace(proposal, table=replace(proposal.table, overview=overview)), print
+            )
 
         runner.propose("Plan", make)
         for text in ("OVERFILLS node-15", "60 VMs stop", "restarts  zebra", "30 VMs do not fit"):
@@ -163,11 +165,15 @@ async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(
         runner = operator.controller.runner
 
         async def make(_variant):
+            proposal = await propose_move(runner.context, ["web1", "legacy-erp"], "bravo")
             proposal = replace(
-                await propose_move(runner.context, ["web1", "legacy-erp"], "bravo"),
-                overview=Overview(rows, tuple(NodeRow(e, "") for e in nodes), memory),
-                effects=(headline,),
-                overfilled=tuple(nodes[10:]),
+                proposal,
+                table=replace(
+                    proposal.table,
+                    overview=Overview(rows, tuple(NodeRow(e, "") for e in nodes), memory),
+                ),
+                briefing=replace(proposal.briefing, effects=(headline,)),
+                stakes=replace(proposal.stakes, overfilled=tuple(nodes[10:])),
             )
             return proposal_dialog(
                 proposal, print, [Switch("", "", False, print, node=e) for e in nodes]

@@ -181,8 +181,8 @@ async def test_continuing_asks_again_for_the_downtime_of_a_later_turn(journal, c
         )
         await rolling_reboot(backend, plan, journal, lambda _: None)
         rest = await propose_rest(Context(backend, journal))
-    assert [(row.vm, row.fate) for row in rest.overview.rows] == [("mail", fate)]
-    assert rest.stopped == rest.requested == ("mail",), "--yes still continues"
+    assert [(row.vm, row.fate) for row in rest.table.overview.rows] == [("mail", fate)]
+    assert rest.stakes.stopped == rest.stakes.requested == ("mail",), "--yes still continues"
     assert proposal_dialog(rest, print).enter is None
 
 

@@ -71,7 +71,10 @@ async def clear(backend: Backend, vm: str, journal: Journal) -> list[Progress]:
 async def is_warned(backend: Backend, vm: str, node: str, journal: Journal) -> bool:
     """Whether the plan of this move, unprotected, says that a failure would restart the guest."""
     proposal = await propose(backend, vm, node, journal)
-    return any("restarts the guest" in each for each in (*proposal.warnings, *proposal.risks))
+    return any(
+        "restarts the guest" in each
+        for each in (*proposal.briefing.warnings, *proposal.briefing.risks)
+    )
 
 
 async def recover(backend: Backend, vm: str, journal: Journal) -> None:

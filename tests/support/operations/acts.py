@@ -43,7 +43,7 @@ UNPROTECTED = MigrationPolicy(protect=False)
 
 
 async def confirm(proposal: AnyProposal, report: ProgressCallback) -> None:
-    await run_proposal(proposal, proposal.full_consent, report)
+    await run_proposal(proposal, proposal.stakes.full_consent, report)
 
 
 def sparing(proposal: AnyProposal) -> AnyProposal:
@@ -84,7 +84,7 @@ def queue_of(first: MoveProposal, *more: MoveProposal) -> MoveQueue:
     queue = MoveQueue(
         context.backend,
         moves_of(first),
-        partial(safe_path, first, first.full_consent),
+        partial(safe_path, first, first.stakes.full_consent),
         advised=partial(advise, context),
     )
     for proposal in more:
@@ -93,7 +93,7 @@ def queue_of(first: MoveProposal, *more: MoveProposal) -> MoveQueue:
 
 
 def enqueue(queue: MoveQueue, proposal: MoveProposal) -> None:
-    queue.add(moves_of(proposal), partial(safe_path, proposal, proposal.full_consent))
+    queue.add(moves_of(proposal), partial(safe_path, proposal, proposal.stakes.full_consent))
 
 
 async def evacuate(

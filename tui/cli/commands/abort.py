@@ -79,7 +79,7 @@ async def _abort(typed: str, cli: Invocation) -> None:
             plan = proposal.plan
         if migration is not None:
             progress = f"{vm} {plan.source} → {plan.target or '?'}: {progress_words(migration)}"
-            proposal = replace(proposal, forecast=(progress,))
+            proposal = replace(proposal, briefing=replace(proposal.briefing, forecast=(progress,)))
         document = {
             "vm": vm,
             "way": plan.mode.value,

@@ -40,7 +40,7 @@ async def _balance(cli: Invocation) -> None:
         if proposal.fix:
             cli.printer.print_text(f"fix: {proposal.fix}")
         return
-    subject = vms_subject(cli.backend, [each.resource for each in proposal.actions])
+    subject = vms_subject(cli.backend, [each.resource for each in proposal.work.actions])
     await cli.offer(
         proposal, actions_document(proposal), subject, left_behind=lambda _: QUEUE_DETACHED
     )

@@ -127,9 +127,9 @@ async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> N
 
 def _advise(whole: AnyProposal) -> str:
     """Name the options that would empty the node."""
-    if not whole.overfilled:
+    if not whole.stakes.overfilled:
         return "--allow-reboot also moves what is left, with a restart"
-    options = "--allow-reboot --allow-overfill" if whole.stopped else "--allow-overfill"
+    options = "--allow-reboot --allow-overfill" if whole.stakes.stopped else "--allow-overfill"
     return f"make room on the other nodes, or move what is left with {options}"
 
 

@@ -274,7 +274,7 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
         vm = "VM" if undecided[1:] else undecided[0]
         each = f" for each of {', '.join(undecided)}" if undecided[1:] else ""
         hint = Remark(f"decide with --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
-        proposal = replace(proposal, effects=(*proposal.effects, hint))
+        proposal = proposal.with_effects(hint)
     await _offer(cli, proposal)
 
 
@@ -358,7 +358,7 @@ async def _end(cli: Invocation, *, start: bool) -> None:
     proposal = await propose_end(cli.context, start=start)
     if not start and (off := find_left_off(cli.context.journal, cli.backend.cluster)):
         hint = Remark(f"add --start to start {some_of(off)} again", Level.CAUTION)
-        proposal = replace(proposal, effects=(*proposal.effects, hint))
+        proposal = proposal.with_effects(hint)
     await _offer(cli, proposal)
 
 

@@ -52,8 +52,8 @@ async def _unstandby(node: str, cli: Invocation) -> None:
         cli.report_needless(node_subject(cli.backend, node, ()), f"{node} is not in standby")
         return
     proposal = await propose_unstandby(cli.context, node)
-    document = {"node": node, "reboots": proposal.stopped, "were_here": proposal.plan.away}
-    vms = (*(action.resource for action in proposal.actions), *proposal.plan.away)
+    document = {"node": node, "reboots": proposal.stakes.stopped, "were_here": proposal.plan.away}
+    vms = (*(action.resource for action in proposal.work.actions), *proposal.plan.away)
     subject = node_subject(cli.backend, node, vms)
     if await cli.offer(proposal, document | actions_document(proposal), subject):
         await _suggest_failback(cli, proposal)

@@ -49,16 +49,16 @@ def show_proposal(
 
     Only `verbose` has every row, the steps, the notes that always apply, and XML.
     """
-    if proposal.overview is None:
+    if proposal.table.overview is None:
         _show_verdicts(proposal, err=err)
-        lines = [*_summarize(proposal, proposal.effects)]
+        lines = [*_summarize(proposal, proposal.briefing.effects)]
     else:
         say(proposal.title, Tone.STRONG, err=err)
         headline = _choose_headline(proposal)
         lines = [
             *((each.text, _TONES[each.level]) for each in headline),
-            *_list_overview(proposal.overview, verbose=verbose),
-            *_summarize(proposal, proposal.effects[len(headline) :]),
+            *_list_overview(proposal.table.overview, verbose=verbose),
+            *_summarize(proposal, proposal.briefing.effects[len(headline) :]),
         ]
     for text, tone in lines:
         say(f"  {text}".rstrip(), tone, err=err)
@@ -68,9 +68,9 @@ def show_proposal(
 
 def _choose_headline(proposal: AnyProposal) -> tuple[Remark, ...]:
     """Return the remark that stands above the VMs, if any."""
-    first = proposal.effects[:1]
+    first = proposal.briefing.effects[:1]
     is_harm = any(each.level is Level.HARM for each in first)
-    if is_harm and len(proposal.stopped) > _NAMES_IN_SIGHT:
+    if is_harm and len(proposal.stakes.stopped) > _NAMES_IN_SIGHT:
         return ()  # The names would push it off the screen.
     return first
 
@@ -123,22 +123,22 @@ def _is_folded(group: Group) -> bool:
 
 def _list_commands(proposal: AnyProposal, *, details: bool) -> Iterator[str]:
     """Yield the commands without any XML."""
-    is_of_many = proposal.overview is not None
+    is_of_many = proposal.table.overview is not None
     if is_of_many or not details:
-        yield from (_format(each) for each in proposal.main_commands if not each.xml)
-        if is_of_many and proposal.commands:
+        yield from (_format(each) for each in proposal.briefing.main_commands if not each.xml)
+        if is_of_many and proposal.work.commands:
             yield "--verbose lists every VM, step and command"
         return
-    for command in proposal.commands:
+    for command in proposal.work.commands:
         yield f"vmferry will {command.purpose}" if command.xml else _format(command)
-    if proposal.steps or any(each.xml for each in proposal.commands):
+    if proposal.briefing.steps or any(each.xml for each in proposal.work.commands):
         yield "--verbose lists every step and command"
 
 
 def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
-    if len(proposal.verdicts) != 1:
+    if len(proposal.migrations.verdicts) != 1:
         say(proposal.title, Tone.STRONG, err=err)
-    for verdict in proposal.verdicts:
+    for verdict in proposal.migrations.verdicts:
         tone = Tone.WARNING if verdict.kind.rank < VerdictKind.FAILS.rank else Tone.BAD
         tone = Tone.GOOD if verdict.title == VerdictKind.LIVE else tone
         say(f"{', '.join(verdict.vms)} → {verdict.node}: {verdict.title}", tone, err=err)
@@ -148,34 +148,34 @@ def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
 
 
 def _summarize(proposal: AnyProposal, effects: Iterable[Remark]) -> Iterator[_Line]:
-    yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
+    yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.briefing.not_checked)
     yield from ((remark.text, _TONES[remark.level]) for remark in effects)
-    if not _find_named_stops(proposal).issuperset(proposal.stopped):
-        yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
-    if proposal.fixable:
-        vm = proposal.fixable[0] if len(proposal.fixable) == 1 else "VM"
-        yield f"`vmferry fix {vm}` would let {some_of(proposal.fixable)} migrate live", None
-    yield from ((f"STATE LOSS: {loss}", Tone.BAD) for loss in proposal.losses)
-    yield from ((text, None) for text in proposal.forecast)
-    yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
-    yield from ((text, Tone.GOOD) for text in proposal.improvements)
+    if not _find_named_stops(proposal).issuperset(proposal.stakes.stopped):
+        yield f"STOPS OR REBOOTS: {', '.join(proposal.stakes.stopped)}", Tone.BAD
+    if proposal.table.fixable:
+        vm = proposal.table.fixable[0] if len(proposal.table.fixable) == 1 else "VM"
+        yield f"`vmferry fix {vm}` would let {some_of(proposal.table.fixable)} migrate live", None
+    yield from ((f"STATE LOSS: {loss}", Tone.BAD) for loss in proposal.stakes.losses)
+    yield from ((text, None) for text in proposal.briefing.forecast)
+    yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.briefing.warnings)
+    yield from ((text, Tone.GOOD) for text in proposal.briefing.improvements)
 
 
 def _find_named_stops(proposal: AnyProposal) -> set[str]:
     """Return the guests whose stop has a row, a line or a verdict of its own in the plan."""
-    if proposal.overview is not None:
-        return {row.vm for row in proposal.overview.rows if row.fate.stops_guest}
-    named = {each.vm for each in proposal.effects if each.vm and each.level is Level.HARM}
-    for verdict in proposal.verdicts:
+    if proposal.table.overview is not None:
+        return {row.vm for row in proposal.table.overview.rows if row.fate.stops_guest}
+    named = {each.vm for each in proposal.briefing.effects if each.vm and each.level is Level.HARM}
+    for verdict in proposal.migrations.verdicts:
         if verdict.kind is VerdictKind.REBOOT:
             named.update(filter(verdict.restarts, verdict.vms))
     return named
 
 
 def _list_details(proposal: AnyProposal) -> Iterator[str]:
-    yield from (f"{number}. {step}" for number, step in enumerate(proposal.steps, start=1))
-    yield from (f"note: {text}" for text in proposal.risks)
-    for command in proposal.commands:
+    yield from (f"{number}. {step}" for number, step in enumerate(proposal.briefing.steps, start=1))
+    yield from (f"note: {text}" for text in proposal.briefing.risks)
+    for command in proposal.work.commands:
         if is_patch(command):
             yield f"in one write: {command.purpose}"
         yield _format(command)
@@ -190,19 +190,22 @@ def _format(command: Command) -> str:
 def proposal_document(proposal: AnyProposal) -> dict[str, object]:
     """The fields that every plan has."""
     return {
-        "stopped": list(proposal.stopped),
-        "warnings": [*proposal.warnings, *proposal.risks],
-        "not_checked": list(proposal.not_checked),
-        "needs_allow_unchecked": proposal.needs_unchecked,
+        "stopped": list(proposal.stakes.stopped),
+        "warnings": [*proposal.briefing.warnings, *proposal.briefing.risks],
+        "not_checked": list(proposal.briefing.not_checked),
+        "needs_allow_unchecked": proposal.stakes.needs_unchecked,
         "state_losses": [
-            {"guest": each.guest, "what": each.what, "why": each.why} for each in proposal.losses
+            {"guest": each.guest, "what": each.what, "why": each.why}
+            for each in proposal.stakes.losses
         ],
-        "needs_allow_state_loss": bool(proposal.losses),
-        "needs_allow_overfill": bool(proposal.overfilled),
-        "overview": _overview_document(proposal.overview) if proposal.overview else None,
+        "needs_allow_state_loss": bool(proposal.stakes.losses),
+        "needs_allow_overfill": bool(proposal.stakes.overfilled),
+        "overview": _overview_document(proposal.table.overview)
+        if proposal.table.overview
+        else None,
         "refusal": proposal.refusal,
-        "forecasts": list(map(forecast_document, proposal.safeguards.forecasts)),
-        "commands": list(map(command_document, proposal.commands)),
+        "forecasts": list(map(forecast_document, proposal.migrations.safeguards.forecasts)),
+        "commands": list(map(command_document, proposal.work.commands)),
     }
 
 
@@ -236,7 +239,7 @@ def move_document(proposal: MoveProposal) -> dict[str, object]:
     """What `preview` and `migrate` print."""
     plan, cluster = plan_of(proposal), proposal.context.backend.cluster
     document = {**plan_document(plan), **proposal_document(proposal)}
-    failing = {*plan.verdict.expected_failures} - {*proposal.protected}
+    failing = {*plan.verdict.expected_failures} - {*proposal.migrations.protected}
     if plan.verdict.kind is VerdictKind.FAILS and any(
         vm.id in failing and vm.migrate_to_on_fail != "block" for vm in cluster.vms
     ):
@@ -247,10 +250,10 @@ def move_document(proposal: MoveProposal) -> dict[str, object]:
 
 def eta_document(proposal: AnyProposal) -> dict[str, object]:
     if proposal.duration_s is None:
-        is_idle = proposal.refusal is None and not proposal.safeguards.forecasts
+        is_idle = proposal.refusal is None and not proposal.migrations.safeguards.forecasts
         return {"eta_s": 0.0 if is_idle else None}
     return {"eta_s": float(round(proposal.duration_s))}
 
 
 def actions_document(proposal: AnyProposal) -> dict[str, object]:
-    return {"actions": list(map(action_document, proposal.actions))}
+    return {"actions": list(map(action_document, proposal.work.actions))}

@@ -112,7 +112,7 @@ async def _offer_changes(cli: Invocation, names: Sequence[str], choose: Choose) 
     kind = next(each.kind for each in planned.values() if isinstance(each, Change))
 
     def require_all() -> None:
-        now = {row.vm: choose(cli.backend.cluster, row.vm) for row in proposal.rows}
+        now = {row.vm: choose(cli.backend.cluster, row.vm) for row in proposal.table.rows}
         if left := [vm for vm, change in now.items() if not isinstance(change, AlreadySo)]:
             raise WorkflowFailed(f"skipped {some_of(left)}", fix="the plan says why")
 

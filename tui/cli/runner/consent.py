@@ -30,26 +30,30 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
     if not can_ask():
         why = "there is no terminal to confirm on"
         raise _refuse(proposal, why, "add --yes to go ahead without being asked; ")
-    word = next(iter(proposal.words or shown.words), proposal.name)
-    if shown.purpose:
-        await _expect(shown, f"{shown.title}? Type {word} to {shown.purpose}: ", word)
+    word = next(iter(proposal.stakes.words or shown.stakes.words), proposal.name)
+    if shown.stakes.purpose:
+        await _expect(shown, f"{shown.title}? Type {word} to {shown.stakes.purpose}: ", word)
     elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
         raise _refuse(proposal, "not confirmed")
-    overfill, may_overfill = f"overfill {some_of(proposal.overfilled)}", given.allow_overfill
+    overfill, may_overfill = f"overfill {some_of(proposal.stakes.overfilled)}", given.allow_overfill
     if (
         shown is not proposal
         and proposal.refusal is None
-        and (proposal.purpose or proposal.overfilled)
+        and (proposal.stakes.purpose or proposal.stakes.overfilled)
     ):
         show_proposal(proposal, err=True, details=given.shows_details, verbose=given.verbose)
-        word, purpose = (word, proposal.purpose) if proposal.purpose else (OVERFILL, overfill)
+        word, purpose = (
+            (word, proposal.stakes.purpose) if proposal.stakes.purpose else (OVERFILL, overfill)
+        )
         if await ask(f"Type {word} to {purpose}, or Enter to do without: ") == word:
-            shown, may_overfill = proposal, may_overfill or not proposal.purpose
-    if shown.overfilled and not may_overfill:
-        await _expect(shown, f"Type {OVERFILL} to overfill {some_of(shown.overfilled)}: ", OVERFILL)
-    if shown.losses and not given.allow_state_loss:
+            shown, may_overfill = proposal, may_overfill or not proposal.stakes.purpose
+    if shown.stakes.overfilled and not may_overfill:
+        await _expect(
+            shown, f"Type {OVERFILL} to overfill {some_of(shown.stakes.overfilled)}: ", OVERFILL
+        )
+    if shown.stakes.losses and not given.allow_state_loss:
         await _expect(shown, f"Type {LOSE} to accept that {_list_losses(shown)}: ", LOSE)
-    if shown.needs_unchecked and not given.allow_unchecked:
+    if shown.stakes.needs_unchecked and not given.allow_unchecked:
         await _expect(shown, f"Type {UNCHECKED} to go on without these checks: ", UNCHECKED)
     return shown
 
@@ -57,41 +61,43 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
 def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
     """What a plain yes confirms."""
     is_allowed = given.allow_reboot
-    if proposal.overfilled:
-        is_allowed = given.allow_overfill and (given.allow_reboot or not proposal.stopped)
+    if proposal.stakes.overfilled:
+        is_allowed = given.allow_overfill and (given.allow_reboot or not proposal.stakes.stopped)
     return proposal if is_allowed else proposal.fallback or proposal
 
 
 def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
     """Who types `vmferry restart web1 --yes` has accepted that the guest of web1 is stopped, but
     not that others are."""
-    busy = [vm for verdict in proposal.verdicts for vm in verdict.busy]
+    busy = [vm for verdict in proposal.migrations.verdicts for vm in verdict.busy]
     if busy and not given.allow_reboot:
         why = f"{some_of(busy)} cannot migrate while libvirt runs a backup or another job on it"
         raise _refuse(proposal, why, "wait for it to end, then try again; ")
-    others = [vm for vm in proposal.stopped if vm not in proposal.requested]
+    others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
     if others and not given.allow_reboot:
         why = f"--yes does not cover the stop or reboot of {', '.join(others)}"
         raise _refuse(proposal, why, "add --allow-reboot to accept it; ")
-    failing = [vm for verdict in proposal.verdicts for vm in verdict.expected_failures]
+    failing = [vm for verdict in proposal.migrations.verdicts for vm in verdict.expected_failures]
     if failing and not given.allow_reboot:
         why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
         raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
-    if proposal.overfilled and not given.allow_overfill:
-        why = f"--yes does not cover overfilling {some_of(proposal.overfilled)}"
+    if proposal.stakes.overfilled and not given.allow_overfill:
+        why = f"--yes does not cover overfilling {some_of(proposal.stakes.overfilled)}"
         raise _refuse(proposal, why, "add --allow-overfill to accept it; ")
-    if proposal.losses and not given.allow_state_loss:
+    if proposal.stakes.losses and not given.allow_state_loss:
         why = f"--yes does not cover a loss of state: {_list_losses(proposal)}"
         raise _refuse(
             proposal, why, "see the plan and `vmferry doctor`, or add --allow-state-loss; "
         )
-    if proposal.needs_unchecked and not given.allow_unchecked:
-        why = f"--yes does not cover what was not checked: {'; '.join(proposal.not_checked)}"
+    if proposal.stakes.needs_unchecked and not given.allow_unchecked:
+        why = (
+            f"--yes does not cover what was not checked: {'; '.join(proposal.briefing.not_checked)}"
+        )
         raise _refuse(proposal, why, "try again, or add --allow-unchecked; ")
 
 
 def _list_losses(proposal: AnyProposal) -> str:
-    return "; ".join(dict.fromkeys(each.summary for each in proposal.losses))
+    return "; ".join(dict.fromkeys(each.summary for each in proposal.stakes.losses))
 
 
 async def _expect(proposal: AnyProposal, question: str, word: str) -> None:

@@ -41,14 +41,18 @@ async def rehearse(proposal: ShutdownProposal, given: ChangeOptions) -> Shutdown
         plan = add_obstacles(plan, [Obstacle(Kind.NOT_PERMITTED, error.text)])
         texts.append(with_reason("the shutdown would fail", error.text))
     remarks = (Remark(text, Level.HARM) for text in texts)
-    return replace(proposal, plan=plan, effects=(*remarks, *proposal.effects))
+    return replace(
+        proposal,
+        plan=plan,
+        briefing=replace(proposal.briefing, effects=(*remarks, *proposal.briefing.effects)),
+    )
 
 
 def _list_consents(proposal: ShutdownProposal, given: ChangeOptions) -> Iterator[Obstacle]:
     if not given.allow_state_loss:
         yield from list_losses(proposal)
-    if proposal.needs_unchecked and not given.allow_unchecked:
-        for text in proposal.not_checked:
+    if proposal.stakes.needs_unchecked and not given.allow_unchecked:
+        for text in proposal.briefing.not_checked:
             yield Obstacle(Kind.NOT_CHECKED, text)
 
 

@@ -89,7 +89,14 @@ class Invocation(Struct, frozen=True):
             shown, err=self.given.err, details=self.given.shows_details, verbose=self.given.verbose
         )
         common = proposal_document(
-            replace(shown, stopped=proposal.stopped, overfilled=proposal.overfilled)
+            replace(
+                shown,
+                stakes=replace(
+                    shown.stakes,
+                    stopped=proposal.stakes.stopped,
+                    overfilled=proposal.stakes.overfilled,
+                ),
+            )
         )
         self.printer.print_json("plan", {**document, **common})
         if self.given.dry_run:
@@ -99,7 +106,7 @@ class Invocation(Struct, frozen=True):
         async def workflow(report: ProgressCallback) -> None:
             confirmed = await obtain_consent(proposal, self.given)
             with self.printer.showing(confirmed):
-                await run_proposal(confirmed, confirmed.full_consent, report)
+                await run_proposal(confirmed, confirmed.stakes.full_consent, report)
             require_complete()
 
         def interrupted(last: Progress | None) -> str:

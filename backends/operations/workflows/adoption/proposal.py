@@ -18,7 +18,16 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
 from backends.operations.checks.unmounts import add_killed_guests
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Work,
+    describe_actions,
+)
 from backends.operations.states import require_node
 from backends.operations.workflows.adoption.agent import require_agent
 from backends.operations.workflows.adoption.places import (
@@ -135,25 +144,27 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         title=f"Adopt {domain}",
         label="Adopt",
         doing=ADOPTION.describe(intent),
-        commands=plan.commands,
-        actions=actions,
-        version=cluster.version,
-        effects=(
-            *_describe_guest(cluster, plan),
-            *describe_actions(cluster, actions),
-            *map(Remark, (*describe_resource(primitive), *(each.purpose for each in needs))),
-            *map(Remark, _describe_nodes(plan)),
-            *fitting.remaining,
-            *describe_remedy(fitting, risks, intent, found[home]),
+        work=Work(commands=plan.commands, actions=actions, version=cluster.version),
+        briefing=Briefing(
+            effects=(
+                *_describe_guest(cluster, plan),
+                *describe_actions(cluster, actions),
+                *map(Remark, (*describe_resource(primitive), *(each.purpose for each in needs))),
+                *map(Remark, _describe_nodes(plan)),
+                *fitting.remaining,
+                *describe_remedy(fitting, risks, intent, found[home]),
+            ),
+            warnings=(*without_agent, *fitting.warnings, *utilization.warnings, _BY_HAND),
+            not_checked=(
+                *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
+                *fitting.not_checked,
+            ),
+            risks=_RISKS,
         ),
-        losses=tuple(list_losses(name, risks)),
-        warnings=(*without_agent, *fitting.warnings, *utilization.warnings, _BY_HAND),
-        not_checked=(
-            *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
-            *fitting.not_checked,
+        stakes=Stakes(
+            losses=tuple(list_losses(name, risks)),
+            needs_unchecked=bool(away) or has_doubts(fitting.report, name),
         ),
-        needs_unchecked=bool(away) or has_doubts(fitting.report, name),
-        risks=_RISKS,
         refusal=f"Pacemaker would {moves[0]}" if moves else why_harmful(cluster, actions),
     )
     return await complete(proposal)

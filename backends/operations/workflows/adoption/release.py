@@ -27,7 +27,16 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Work,
+    describe_actions,
+)
 from backends.operations.planning.spec import OperationSpec, PastAction
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -96,13 +105,13 @@ async def propose_release(
         title=f"Release {name} from Pacemaker",
         label="Release",
         doing=_describe(intent),
-        commands=steps,
-        actions=actions,
-        version=cluster.version,
-        effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
-        warnings=(*_list_differences(there, xml, path), _ALONE, _FINAL),
+        work=Work(commands=steps, actions=actions, version=cluster.version),
+        briefing=Briefing(
+            effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
+            warnings=(*_list_differences(there, xml, path), _ALONE, _FINAL),
+        ),
+        stakes=Stakes(dead=intent.consented),
         refusal=why_harmful(cluster, actions),
-        dead=intent.consented,
     )
     return await complete(draft)
 

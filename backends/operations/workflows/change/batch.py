@@ -24,6 +24,10 @@ from backends.operations.planning.proposal import (
     Level,
     Proposal,
     Remark,
+    Stakes,
+    Traits,
+    VmTable,
+    Work,
     describe_actions,
 )
 from backends.operations.planning.series import (
@@ -71,19 +75,33 @@ async def propose_changes(context: Context, planned: Planned) -> AnyProposal:
     if draft.refusal is not None:
         return draft
     names = [each.vm for each in changes]
-    told = [replace(a, reason=None) if a.resource in names else a for a in draft.actions]
+    told = [replace(a, reason=None) if a.resource in names else a for a in draft.work.actions]
     draft = replace(
         draft,
-        actions=tuple(told) if spec.stops_guest else draft.actions,
-        effects=(*_describe(cluster, changes), *describe_actions(cluster, told)),
         label=spec.label,
-        hazard=spec.hazard.format(name_or_count(names)),
-        words=(spec.word,) if spec.word else (),
+        work=replace(
+            draft.work,
+            actions=tuple(told) if spec.stops_guest else draft.work.actions,
+        ),
+        briefing=replace(
+            draft.briefing,
+            effects=(*_describe(cluster, changes), *describe_actions(cluster, told)),
+        ),
+        stakes=replace(
+            draft.stakes,
+            hazard=spec.hazard.format(name_or_count(names)),
+            words=(spec.word,) if spec.word else (),
+        ),
     )
     if changes[0].kind is ChangeKind.START:
-        starts = {each.resource: each.target for each in draft.actions if each.revives}
+        starts = {each.resource: each.target for each in draft.work.actions if each.revives}
         draft = replace(
-            draft, sized=await read_sizes(context.backend, starts), newcomers=(*starts,)
+            draft,
+            table=replace(
+                draft.table,
+                sized=await read_sizes(context.backend, starts),
+                newcomers=(*starts,),
+            ),
         )
     return await complete(draft)
 
@@ -132,25 +150,33 @@ async def _draft_batch(
         run=_run_batch,
         goal=lambda now: (text for each in changes for text in list_unmet(each, actions, now)),
         name="",
-        is_batch=True,
         title=spec.title.format(names),
         label=spec.label,
         doing=spec.doing.format(names),
-        commands=with_history_cleared(commands, cluster, actions),
-        actions=actions,
-        audited=None if spec.hazard else PlannedMoves({}, commands),
-        version=cluster.version,
-        rows=list_skipped(cluster, {vm: why for vm, why in skipped.items() if vm not in stopped}),
-        editable=Editable.LEAVE_OUT,
+        work=Work(
+            commands=with_history_cleared(commands, cluster, actions),
+            actions=actions,
+            audited=None if spec.hazard else PlannedMoves({}, commands),
+            version=cluster.version,
+        ),
+        traits=Traits(is_batch=True),
+        table=VmTable(
+            rows=list_skipped(
+                cluster, {vm: why for vm, why in skipped.items() if vm not in stopped}
+            ),
+            editable=Editable.LEAVE_OUT,
+        ),
+        stakes=Stakes(
+            stopped=stopped,
+            requested=tuple(vms) if spec.stops_guest and wanted[0].undoes is None else (),
+        ),
         refusal=why_fenced(cluster, stopped) if changes else why_nothing_is_left(skipped),
-        stopped=stopped,
-        requested=tuple(vms) if spec.stops_guest and wanted[0].undoes is None else (),
     )
 
 
 async def _run_batch(proposal: Proposal[tuple[Change, ...]], run: Run) -> None:
     """Carry out a confirmed batch."""
-    await make_changes(run, proposal.plan, confirmed=proposal.stopped)
+    await make_changes(run, proposal.plan, confirmed=proposal.stakes.stopped)
 
 
 def _undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction:

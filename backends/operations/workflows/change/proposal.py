@@ -16,7 +16,16 @@ from backends.model.overview import Fate, Row
 from backends.model.replace import replace
 from backends.operations.planning.completion import complete
 from backends.operations.planning.overview import fit_rows
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Work,
+    describe_actions,
+)
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.planning.spec import OperationSpec, PastAction
 from backends.operations.sending.run import Run
@@ -33,14 +42,14 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
     """Raises `Refused` if `change` is the reason why there is none."""
     draft = await draft_change(context, change)
     if draft.plan.kind is ChangeKind.START and draft.refusal is None:
-        draft = replace(draft, warnings=(*await _warn_of_shortages(draft), *draft.warnings))
+        draft = draft.with_leading_warnings(*await _warn_of_shortages(draft))
     return await complete(draft)
 
 
 async def _warn_of_shortages(draft: Proposal[Change]) -> list[str]:
     """Only warn, because scripts rely on the start of one VM needing no further option."""
     backend = draft.context.backend
-    starts = {each.resource: each.target for each in draft.actions if each.revives}
+    starts = {each.resource: each.target for each in draft.work.actions if each.revives}
     rows = [Row(vm, Fate.STARTS, target=node) for vm, node in starts.items()]
     memory, _ = fit_rows(backend.cluster, rows, await read_sizes(backend, starts), ())
     return [f"this start {short}"] if (short := describe_shortages(memory, "overfills")) else []
@@ -73,28 +82,34 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
         title=spec.title.format(change.name),
         label=spec.title.format(change.name),
         doing=spec.doing.format(change.name),
-        commands=with_history_cleared(commands, cluster, predicted.actions),
-        actions=predicted.actions,
-        audited=PlannedMoves({}, commands) if not hazard else None,
-        version=cluster.version,
-        effects=(
-            *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
-            *effects,
-            *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
+        work=Work(
+            commands=with_history_cleared(commands, cluster, predicted.actions),
+            actions=predicted.actions,
+            audited=PlannedMoves({}, commands) if not hazard else None,
+            version=cluster.version,
         ),
-        warnings=tuple(f"this replaces the constraint {each}" for each in change.replaces),
+        briefing=Briefing(
+            effects=(
+                *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
+                *effects,
+                *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
+            ),
+            warnings=tuple(f"this replaces the constraint {each}" for each in change.replaces),
+        ),
+        stakes=Stakes(
+            stopped=predicted.stopped,
+            requested=(change.vm,) if spec.stops_guest and change.undoes is None else (),
+            powered_off=(change.vm,) if change.kind is ChangeKind.POWER_OFF else (),
+            hazard=hazard,
+            words=tuple(filter(None, (change.name, spec.word))) if hazard else (),
+        ),
         refusal=predicted.objection,
-        stopped=predicted.stopped,
-        requested=(change.vm,) if spec.stops_guest and change.undoes is None else (),
-        powered_off=(change.vm,) if change.kind is ChangeKind.POWER_OFF else (),
-        hazard=hazard,
-        words=tuple(filter(None, (change.name, spec.word))) if hazard else (),
     )
 
 
 async def _run(proposal: Proposal[Change], run: Run) -> None:
     change = await hold_new_bystanders(run.backend, proposal.plan)
-    await make_change(run, change, confirmed=proposal.stopped)
+    await make_change(run, change, confirmed=proposal.stakes.stopped)
 
 
 def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:

@@ -15,7 +15,14 @@ from backends.model.text import all_of, with_reason
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import AnyProposal, Context, Proposal, describe_actions
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Briefing,
+    Context,
+    Proposal,
+    Work,
+    describe_actions,
+)
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import why_unpredictable
@@ -103,11 +110,13 @@ async def propose_revert(context: Context, node: str) -> Proposal[None]:
         title=f"Finish the abandoned evacuation of {node}",
         label="Finish",
         doing=f"finishing the evacuation of {node}",
-        commands=edits,
-        actions=actions,
-        adopted=records,
-        version=cluster.version,
-        effects=tuple(describe_actions(cluster, actions)),
+        work=Work(
+            commands=edits,
+            actions=actions,
+            adopted=records,
+            version=cluster.version,
+        ),
+        briefing=Briefing(effects=tuple(describe_actions(cluster, actions))),
         refusal=why_unpredictable(cluster, actions),
     )
     return await complete(draft)
@@ -115,6 +124,6 @@ async def propose_revert(context: Context, node: str) -> Proposal[None]:
 
 async def _run(proposal: AnyProposal, run: Run) -> None:
     node = proposal.name
-    if kept := await revert_left_behind(run.allowing(proposal.stopped), node):
+    if kept := await revert_left_behind(run.allowing(proposal.stakes.stopped), node):
         raise WorkflowFailed(kept, fix="`vmferry clear VM` shows what would happen without them")
     run.say(Stage.DONE, f"{node} is in standby and empty")

@@ -24,7 +24,18 @@ from backends.model.text import bytes_text, some_of
 from backends.operations.checks.measurements import sample_guests
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection, with_report
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Migrations,
+    Proposal,
+    Remark,
+    Stakes,
+    Traits,
+    VmTable,
+    Work,
+)
 from backends.operations.planning.spec import OperationSpec, Order, PastAction
 from backends.operations.progress import Progress, Stage
 from backends.operations.sending.marks import why_reserved
@@ -101,11 +112,11 @@ async def propose_evacuation(
         return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
 
     proposal, fallback = await asyncio.gather(whole, others())
-    if proposal.overview and (short := describe_shortages(proposal.overview.memory)):
+    if proposal.table.overview and (short := describe_shortages(proposal.table.overview.memory)):
         remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
-        fallback = replace(fallback, effects=(*fallback.effects, remark))
+        fallback = fallback.with_effects(remark)
     if (why := proposal.refusal) is not None and fallback.refusal is None:
-        fallback = replace(fallback, warnings=(f"a standby is refused: {why}", *fallback.warnings))
+        fallback = fallback.with_leading_warnings(f"a standby is refused: {why}")
     return replace(proposal, fallback=fallback)
 
 
@@ -158,30 +169,39 @@ def _draft(
         title=f"Evacuate {node} {way.value}",
         label=f"Evacuate{harm}" if is_whole else "Move the others",
         doing=f"evacuating {node}",
-        commands=(*sent, *list_removals(cluster, adopted)),
-        adopted=adopted,
-        evacuates=node,
-        has_checklist=True,
-        main_commands=(standby,) if is_whole else (),
-        actions=actions,
-        protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
-        audited=PlannedMoves(targets, sent),
-        version=plan.version,
-        effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
-        rows=tuple(_list_rows(cluster, plan, way, is_whole=is_whole)),
-        editable=Editable.ALL if way is EvacuationWay.VM_BY_VM and plan.vms else Editable.NOTHING,
-        at_once=plan.at_once,
-        warnings=(
-            *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
-            *plan.warnings,
-            *_describe_abandoned(cluster, reverted),
-            *(_describe_load(load) for load in loads if load.fits is None),
+        work=Work(
+            commands=(*sent, *list_removals(cluster, adopted)),
+            adopted=adopted,
+            evacuates=node,
+            actions=actions,
+            audited=PlannedMoves(targets, sent),
+            version=plan.version,
         ),
-        steps=tuple(command.purpose for command in sent),
-        risks=tuple(_describe_load(load) for load in loads if load.fits is False),
-        overfilled=overfilled,
+        migrations=Migrations(
+            protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
+            at_once=plan.at_once,
+        ),
+        traits=Traits(has_checklist=True),
+        table=VmTable(
+            rows=tuple(_list_rows(cluster, plan, way, is_whole=is_whole)),
+            editable=Editable.ALL
+            if way is EvacuationWay.VM_BY_VM and plan.vms
+            else Editable.NOTHING,
+        ),
+        briefing=Briefing(
+            main_commands=(standby,) if is_whole else (),
+            effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
+            warnings=(
+                *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
+                *plan.warnings,
+                *_describe_abandoned(cluster, reverted),
+                *(_describe_load(load) for load in loads if load.fits is None),
+            ),
+            steps=tuple(command.purpose for command in sent),
+            risks=tuple(_describe_load(load) for load in loads if load.fits is False),
+        ),
+        stakes=Stakes(overfilled=overfilled, stopped=stopped),
         refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
-        stopped=stopped,
     )
 
 
@@ -274,7 +294,7 @@ async def _run(
         replace(run, report=hold_result),
         plan,
         way,
-        allow_reboot=bool(proposal.stopped),
+        allow_reboot=bool(proposal.stakes.stopped),
         advised=partial(advise, context),
     )
     if evacuation.queue is not None and plan.moves:
@@ -288,7 +308,7 @@ async def _run(
     advice = _why_stay_up(plan.node, shutdown)
     if advice is None and shutdown.waits_for_all:
         advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
-    left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.adopted})]
+    left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.work.adopted})]
     for result in results:
         run.report(
             replace(result, text="; ".join(filter(None, (result.text, advice, kept, *left))))

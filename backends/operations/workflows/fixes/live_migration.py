@@ -27,7 +27,15 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Work,
+    describe_actions,
+)
 from backends.operations.planning.series import Series, draft_series
 from backends.operations.planning.spec import OperationSpec, PastAction
 from backends.operations.progress import Stage
@@ -109,8 +117,11 @@ async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -
     unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
     return replace(
         draft,
-        warnings=(*fitting.warnings, *update.warnings),
-        not_checked=(*fitting.not_checked, *unseen),
+        briefing=replace(
+            draft.briefing,
+            warnings=(*fitting.warnings, *update.warnings),
+            not_checked=(*fitting.not_checked, *unseen),
+        ),
     )
 
 
@@ -200,11 +211,15 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
         title=title,
         label=label,
         doing=_describe(intent),
-        commands=(*with_history_cleared(intent.edits, cluster, actions), *plan.update.commands),
-        main_commands=intent.edits,
-        actions=actions,
-        version=cluster.version,
-        effects=(*describe_actions(cluster, actions), *_describe_plan(plan)),
+        work=Work(
+            commands=(*with_history_cleared(intent.edits, cluster, actions), *plan.update.commands),
+            actions=actions,
+            version=cluster.version,
+        ),
+        briefing=Briefing(
+            main_commands=intent.edits,
+            effects=(*describe_actions(cluster, actions), *_describe_plan(plan)),
+        ),
         refusal=refusal,
     )
 

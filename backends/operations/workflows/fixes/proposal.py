@@ -12,7 +12,15 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Work,
+    describe_actions,
+)
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -62,20 +70,25 @@ async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fi
         title=f"Fix {vms}",
         label="Apply",
         doing=f"fixing {vms}",
-        commands=commands,
-        version=cluster.version,
-        effects=tuple(map(Remark, changes)),
-        warnings=warn_of_pcs(commands),
+        work=Work(commands=commands, version=cluster.version),
+        briefing=Briefing(effects=tuple(map(Remark, changes)), warnings=warn_of_pcs(commands)),
     )
     stopped = tuple(vm for each in fixes for vm in guests_stopped(cluster, each, actions))
     effects = (
-        *draft.effects,
+        *draft.briefing.effects,
         *(describe_actions(cluster, actions) if actions or not stopped else ()),
     )
-    at_once = await complete(replace(draft, actions=actions, stopped=stopped, effects=effects))
-    if not at_once.stopped:
+    at_once = await complete(
+        replace(
+            draft,
+            work=replace(draft.work, actions=actions),
+            briefing=replace(draft.briefing, effects=effects),
+            stakes=replace(draft.stakes, stopped=stopped),
+        )
+    )
+    if not at_once.stakes.stopped:
         return at_once
-    later = await complete(_defer(draft, at_once.stopped))
+    later = await complete(_defer(draft, at_once.stakes.stopped))
     return later if len(fixes) > 1 else replace(at_once, label="Now, with a reboot", fallback=later)
 
 
@@ -85,19 +98,20 @@ def _defer(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
         draft,
         plan=replace(draft.plan, when=When.AT_NEXT_STOP),
         label="At their next stops" if several else "At its next stop",
-        effects=(
-            *draft.effects,
-            Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
-            Remark(_LATER),
-            *[Remark("To apply a fix now, with a restart, select only its VM.")] * several,
+        briefing=draft.briefing.plus(
+            effects=[
+                Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
+                Remark(_LATER),
+                *[Remark("To apply a fix now, with a restart, select only its VM.")] * several,
+            ]
         ),
     )
 
 
 async def _run(proposal: Proposal[Fixes], run: Run) -> None:
     """Apply the fixes in order, and stop at the first failure."""
-    fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stopped)
-    shown = proposal.actions if len(fixes) == 1 else None
+    fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stakes.stopped)
+    shown = proposal.work.actions if len(fixes) == 1 else None
     for fix in fixes:
         await apply_fix(run, fix, when, allow_reboot=reboot, shown=shown)
     if len(fixes) > 1:

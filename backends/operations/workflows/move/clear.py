@@ -29,10 +29,12 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete, with_report
 from backends.operations.planning.proposal import (
     AnyProposal,
+    Briefing,
     Context,
     Level,
     Proposal,
     Remark,
+    Work,
     describe_actions,
 )
 from backends.operations.planning.series import Series, draft_series
@@ -130,17 +132,24 @@ async def _draft(
         title=f"Remove the {what} of {name}",
         label="Remove anyway" if protective else "Remove",
         doing=f"removing the constraints of {name}",
-        commands=with_history_cleared(edits, cluster, actions),
-        actions=actions,
-        adopted=abandoned,
-        audited=PlannedMoves({}, edits),
-        version=cluster.version,
-        effects=(
-            *describe_actions(cluster, actions),
-            *(_describe_constraints(context, vm) if vm else ()),
-            *(Remark(e.text, Level.CAUTION) for e in confined_by_bans(cluster, [vm] if vm else [])),
+        work=Work(
+            commands=with_history_cleared(edits, cluster, actions),
+            actions=actions,
+            adopted=abandoned,
+            audited=PlannedMoves({}, edits),
+            version=cluster.version,
         ),
-        warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
+        briefing=Briefing(
+            effects=(
+                *describe_actions(cluster, actions),
+                *(_describe_constraints(context, vm) if vm else ()),
+                *(
+                    Remark(e.text, Level.CAUTION)
+                    for e in confined_by_bans(cluster, [vm] if vm else [])
+                ),
+            ),
+            warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
+        ),
         refusal=why_unpredictable(cluster, actions),
     )
 
@@ -232,7 +241,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
     more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
     if not (run.records or (vm and vm.constraints)):
-        if proposal.adopted and all(each.resource != name for each in run.cluster.records):
+        if proposal.work.adopted and all(each.resource != name for each in run.cluster.records):
             # They went with those of another VM of the same operation.
             run.say(Stage.DONE, f"{name} has no leftover constraints")
             return
@@ -247,7 +256,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
             )
         edits = (*list_releases(run.records), *plan.edits)
         predicted = await predict_side_effects(run.backend, edits, at_once=True)
-        known = {action.what for action in proposal.actions}
+        known = {action.what for action in proposal.work.actions}
         news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
         names = {name, *(each.vm for each in plan.of_others)}
         present = (c for each in run.cluster.vms if each.id in names for c in each.constraints)
@@ -262,7 +271,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
     intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
     with run.begin(intent) as part:
         try:
-            await part.allowing(proposal.stopped).change(
+            await part.allowing(proposal.stakes.stopped).change(
                 lambda _: plan.edits,
                 Stage.CLEARING,
                 check=require_as_shown,

@@ -16,7 +16,14 @@ from backends.model.text import some_of
 from backends.operations.checks.protection import protections
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Proposal,
+    Remark,
+    Work,
+    describe_actions,
+)
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
@@ -88,16 +95,16 @@ async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPl
         title=f"Change the settings of {names}",
         label="Change",
         doing=f"changing the settings of {names}",
-        commands=tuple(edits),
-        actions=actions,
-        version=cluster.version,
-        effects=(*in_place.describe(cluster), *describe_actions(cluster, actions)),
+        work=Work(commands=tuple(edits), actions=actions, version=cluster.version),
+        briefing=Briefing(
+            effects=(*in_place.describe(cluster), *describe_actions(cluster, actions))
+        ),
     )
     return await complete(draft)
 
 
 async def _run(proposal: Proposal[InPlace], run: Run) -> None:
-    await set_in_place(run.allowing(proposal.stopped), proposal.plan)
+    await set_in_place(run.allowing(proposal.stakes.stopped), proposal.plan)
     run.say(Stage.DONE, f"the settings of {some_of(proposal.plan.vms)} were changed")
 
 

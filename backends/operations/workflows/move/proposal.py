@@ -25,7 +25,14 @@ from backends.operations.checks.protection import protections
 from backends.operations.checks.side_effects import add_later_stops
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection
-from backends.operations.planning.proposal import Context, Proposal, Remark
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Proposal,
+    Remark,
+    Traits,
+    VmTable,
+)
 from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -91,32 +98,37 @@ async def propose_moves(
         title=title,
         label="Move",
         doing="",
-        effects=tuple(effects),
-        rows=tuple(rows),
-        editable=Editable.NOTHING if is_single else Editable.ALL,
-        has_checklist=not is_single,
+        traits=Traits(has_checklist=not is_single),
+        table=VmTable(
+            rows=tuple(rows),
+            editable=Editable.NOTHING if is_single else Editable.ALL,
+        ),
+        briefing=Briefing(effects=tuple(effects)),
     )
     verdicts = await _apply_edits(context, verdicts, context.edits, options)
     whole = await _propose(blank, verdicts)
-    if not is_single and any(verdict.busy for verdict in whole.verdicts):
-        report = replace(whole.facts.report, awaits_jobs=True)  # The others can go first.
+    if not is_single and any(verdict.busy for verdict in whole.migrations.verdicts):
+        report = replace(whole.work.facts.report, awaits_jobs=True)  # The others can go first.
         blank = replace(blank, context=replace(context, report=report, is_fresh=True))
         whole = await _propose(blank, verdicts)
-    if not whole.overfilled or whole.overview is None:
+    if not whole.stakes.overfilled or whole.table.overview is None:
         return whole
     staying = [
         replace(row, fate=Fate.STAYS if row.fate.stops_guest else row.fate, target=None)
-        for row in whole.overview.rows
+        for row in whole.table.overview.rows
         if row.fate is Fate.NO_ROOM or row.fate.stops_guest
     ]
     names = frozenset(row.vm for row in staying)
     part = await _propose(
         replace(
-            blank, context=whole.context, label="Move the others", rows=(*blank.rows, *staying)
+            blank,
+            context=whole.context,
+            label="Move the others",
+            table=replace(blank.table, rows=(*blank.table.rows, *staying)),
         ),
         await _apply_edits(context, verdicts, PlanEdits(names), options),
     )
-    is_possible = part.refusal is None and names.isdisjoint(a.resource for a in part.actions)
+    is_possible = part.refusal is None and names.isdisjoint(a.resource for a in part.work.actions)
     return replace(whole, fallback=part if is_possible else None)
 
 
@@ -154,14 +166,20 @@ async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProp
     tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
     proposal = await complete(_draft(blank, verdicts, tied))
     cluster = context.backend.cluster
-    plans = [make_plan(cluster, e, keep=options.keeps(e.vms[0])) for e in proposal.verdicts]
-    steps = (*proposal.steps, *(step for plan in plans for step in plan.steps))
-    if any(verdict.expected_failures for verdict in proposal.verdicts):
+    plans = [
+        make_plan(cluster, e, keep=options.keeps(e.vms[0])) for e in proposal.migrations.verdicts
+    ]
+    steps = (*proposal.briefing.steps, *(step for plan in plans for step in plan.steps))
+    if any(verdict.expected_failures for verdict in proposal.migrations.verdicts):
         proposal = replace(proposal, label="Try anyway")
-    elif proposal.overfilled:
+    elif proposal.stakes.overfilled:
         proposal = replace(proposal, label="Move and overfill")
-    label = "Move with reboot" if proposal.stopped else proposal.label
-    return replace(proposal, steps=() if proposal.refusal else steps, label=label)
+    label = "Move with reboot" if proposal.stakes.stopped else proposal.label
+    return replace(
+        proposal,
+        label=label,
+        briefing=replace(proposal.briefing, steps=() if proposal.refusal else steps),
+    )
 
 
 def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[str]) -> MoveProposal:
@@ -174,12 +192,18 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
         goal=partial(_list_misplaced, verdicts),
         name=vms[0].id if len(vms) == 1 else "",
         doing=f"moving {some_of([*targets])} to {all_of(dict.fromkeys(targets.values()))}",
-        actions=tuple(action for verdict in verdicts for action in verdict.actions),
-        verdicts=tuple(verdicts),
-        version=verdicts[0].version,
-        rows=tuple(row for row in blank.rows if row.target or row.vm not in targets),
-        given_room=frozenset(vm for vm, node in targets.items() if node in freed),
-        risks=(_PARALLEL,) if len(vms) > 1 else (),
+        work=replace(
+            blank.work,
+            actions=tuple(action for verdict in verdicts for action in verdict.actions),
+            version=verdicts[0].version,
+        ),
+        migrations=replace(blank.migrations, verdicts=tuple(verdicts)),
+        table=replace(
+            blank.table,
+            rows=tuple(row for row in blank.table.rows if row.target or row.vm not in targets),
+            given_room=frozenset(vm for vm, node in targets.items() if node in freed),
+        ),
+        briefing=replace(blank.briefing, risks=(_PARALLEL,) if len(vms) > 1 else ()),
     )
     if refused := [verdict for verdict in verdicts if verdict.kind is VerdictKind.REFUSED]:
         return replace(draft, refusal="; ".join(refused[0].reasons))
@@ -198,33 +222,41 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     )
     return replace(
         draft,
-        commands=(*first, *sent),
-        effects=(*draft.effects, *options.in_place.describe(cluster)),
-        protected=protected,
-        audited=PlannedMoves(targets, sent),
-        warnings=(
-            *(text for verdict in verdicts for text in how_to_keep(verdict)),
-            *(
-                text
-                for vm in vms
-                for text in describe(vm, targets[vm.id], keep=options.keeps(vm.id))
-            ),
+        work=replace(
+            draft.work,
+            commands=(*first, *sent),
+            audited=PlannedMoves(targets, sent),
         ),
-        steps=tuple(command.purpose for command in first),
+        migrations=replace(draft.migrations, protected=protected),
+        briefing=replace(
+            draft.briefing,
+            effects=(*draft.briefing.effects, *options.in_place.describe(cluster)),
+            warnings=(
+                *(text for verdict in verdicts for text in how_to_keep(verdict)),
+                *(
+                    text
+                    for vm in vms
+                    for text in describe(vm, targets[vm.id], keep=options.keeps(vm.id))
+                ),
+            ),
+            steps=tuple(command.purpose for command in first),
+        ),
     )
 
 
 def plan_of(proposal: MoveProposal) -> Plan:
     """Of a move to one node."""
-    [verdict] = proposal.verdicts
+    [verdict] = proposal.migrations.verdicts
     plan = make_plan(proposal.context.backend.cluster, verdict, keep=proposal.plan.keep)
-    timeouts = (each.timeout_s for each in proposal.safeguards.vms if each.vm in plan.vms)
+    timeouts = (
+        each.timeout_s for each in proposal.migrations.safeguards.vms if each.vm in plan.vms
+    )
     return replace(
         plan,
-        steps=proposal.steps,
-        warnings=(*proposal.warnings, *proposal.risks),
-        commands=proposal.commands,
-        improvements=proposal.improvements,
+        steps=proposal.briefing.steps,
+        warnings=(*proposal.briefing.warnings, *proposal.briefing.risks),
+        commands=proposal.work.commands,
+        improvements=proposal.briefing.improvements,
         deadline_s=next(timeouts, None) or plan.deadline_s,
     )
 
@@ -234,9 +266,9 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
     options = proposal.plan
     verdicts = (
         replace(each, kind=VerdictKind.NO_ROOM)
-        if each.node in proposal.overfilled and each.kind.rank < VerdictKind.NO_ROOM.rank
+        if each.node in proposal.stakes.overfilled and each.kind.rank < VerdictKind.NO_ROOM.rank
         else each
-        for each in proposal.verdicts
+        for each in proposal.migrations.verdicts
     )
     return tuple(
         replace(
@@ -260,7 +292,9 @@ def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[s
 
 
 async def _run(proposal: MoveProposal, run: Run) -> None:
-    context = replace(proposal.context, report=proposal.context.report or proposal.facts.report)
+    context = replace(
+        proposal.context, report=proposal.context.report or proposal.work.facts.report
+    )
     await set_in_place(run, proposal.plan.in_place)
     moves = moves_of(proposal)
     queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))

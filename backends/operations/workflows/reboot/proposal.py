@@ -18,7 +18,18 @@ from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.planning.completion import complete, with_report
-from backends.operations.planning.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    Stakes,
+    Traits,
+    VmTable,
+    Work,
+    describe_actions,
+)
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.sending.run import Run
 from backends.operations.workflows.change.run import make_change
@@ -74,10 +85,13 @@ async def propose_reboot(
     summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
     draft = replace(
         draft,
-        effects=(summary, *_list_ignored_targets(context, plan), *draft.effects),
-        editable=Editable.ALL,
-        warnings=(*draft.warnings, *_summarize(plan.problems)),
-        risks=(*draft.risks, *(each.text for each in _find_folded(plan.problems))),
+        table=replace(draft.table, editable=Editable.ALL),
+        briefing=replace(
+            draft.briefing,
+            effects=(summary, *_list_ignored_targets(context, plan), *draft.briefing.effects),
+            warnings=(*draft.briefing.warnings, *_summarize(plan.problems)),
+            risks=(*draft.briefing.risks, *(each.text for each in _find_folded(plan.problems))),
+        ),
         refusal=None if plan.turns else "no node can be rebooted",
     )
     return await _complete_turns(draft)
@@ -167,16 +181,32 @@ async def propose_rest(
         draft,
         title="Continue the rolling reboot",
         label="Continue",
-        effects=(state, *updates, *draft.effects),
-        rows=(*draft.rows, *later, *starts),
-        warnings=(*draft.warnings, *(f"new since the plan: {p.text}" for p in plan.problems)),
-        not_checked=plan.unchecked,
-        needs_unchecked=bool(plan.unchecked) and not is_checked_by_hand,
+        table=replace(draft.table, rows=(*draft.table.rows, *later, *starts)),
+        briefing=replace(
+            draft.briefing,
+            effects=(state, *updates, *draft.briefing.effects),
+            warnings=(
+                *draft.briefing.warnings,
+                *(f"new since the plan: {p.text}" for p in plan.problems),
+            ),
+            not_checked=plan.unchecked,
+        ),
+        stakes=replace(
+            draft.stakes,
+            needs_unchecked=bool(plan.unchecked) and not is_checked_by_hand,
+        ),
     )
     # Added afterwards, because what these guests lose is checked in their turns.
     proposal, names = await _complete_turns(draft), [row.vm for row in later]
-    stopped = tuple(dict.fromkeys((*proposal.stopped, *names)))
-    return replace(proposal, stopped=stopped, requested=(*proposal.requested, *names))
+    stopped = tuple(dict.fromkeys((*proposal.stakes.stopped, *names)))
+    return replace(
+        proposal,
+        stakes=replace(
+            proposal.stakes,
+            stopped=stopped,
+            requested=(*proposal.stakes.requested, *names),
+        ),
+    )
 
 
 def _list_update_notes(entry: JournalEntry) -> list[Note]:
@@ -226,9 +256,17 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
         title="Abandon the rolling reboot, and leave the nodes as they are",
         label="Give up",
         doing="ending the rolling reboot",
-        commands=(*with_history_cleared(first, backend.cluster, actions), *last),
-        actions=actions,
-        effects=(*effects, *(describe_actions(backend.cluster, actions) if actions else ()), state),
+        work=Work(
+            commands=(*with_history_cleared(first, backend.cluster, actions), *last),
+            actions=actions,
+        ),
+        briefing=Briefing(
+            effects=(
+                *effects,
+                *(describe_actions(backend.cluster, actions) if actions else ()),
+                state,
+            )
+        ),
     )
     return await complete(draft)
 
@@ -237,7 +275,7 @@ async def _end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> 
     with lock_reboot(proposal.context) as entry:
         run = replace(run, entries=(entry,))
         for change in starts:
-            await make_change(run, change, confirmed=proposal.stopped)
+            await make_change(run, change, confirmed=proposal.stakes.stopped)
         await end_rolling_reboot(run)
 
 
@@ -258,10 +296,13 @@ def lock_reboot(context: Context) -> Iterator[JournalEntry]:
 
 async def _complete_turns(draft: RebootProposal) -> RebootProposal:
     """Complete a draft whose evacuations wait for the backups that are running now."""
-    if draft.actions:
+    if draft.work.actions:
         draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
     # However few the commands are, the plan has already named those that run on each node.
-    return replace(await complete(draft), main_commands=draft.main_commands)
+    proposal = await complete(draft)
+    return replace(
+        proposal, briefing=replace(proposal.briefing, main_commands=draft.briefing.main_commands)
+    )
 
 
 def _draft(
@@ -282,28 +323,31 @@ def _draft(
         title=f"Reboot {', '.join(plan.reboot.nodes) or 'no node'}",
         label="Reboot the nodes",
         doing=_DOING,
-        in_turns=True,
-        has_checklist=True,
-        turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
-        commands=plan.commands,
-        main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
-        actions=actions,
-        effects=tuple(_effects(plan)),
-        rows=(*staying, *list_downtimes(plan)),
-        node_rows=tuple(list_node_rows(plan)),
-        warnings=(
-            *plan.own_node_warnings,
-            *(warning for each in evacuations for warning in each.warnings),
+        work=Work(
+            turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
+            commands=plan.commands,
+            actions=actions,
         ),
-        steps=tuple(
-            f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
-            for each in evacuations
-            for vm in each.vms
-            if vm.fate(WAY) is Outcome.LIVE
+        traits=Traits(in_turns=True, has_checklist=True),
+        table=VmTable(
+            rows=(*staying, *list_downtimes(plan)),
+            node_rows=tuple(list_node_rows(plan)),
         ),
-        stopped=plan.stopped,
-        requested=plan.stopped,
-        words=("REBOOT",),
+        briefing=Briefing(
+            main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
+            effects=tuple(_effects(plan)),
+            warnings=(
+                *plan.own_node_warnings,
+                *(warning for each in evacuations for warning in each.warnings),
+            ),
+            steps=tuple(
+                f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
+                for each in evacuations
+                for vm in each.vms
+                if vm.fate(WAY) is Outcome.LIVE
+            ),
+        ),
+        stakes=Stakes(stopped=plan.stopped, requested=plan.stopped, words=("REBOOT",)),
     )
 
 

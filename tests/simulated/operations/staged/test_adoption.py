@@ -80,7 +80,9 @@ async def test_definition_is_not_written_below_an_unused_mount_point(backend, co
 
 async def test_a_missing_agent_refuses_only_where_the_guest_runs(backend, context):
     backend.answers["bravo", AGENT] = ProbeResult(0, "missing\n")
-    assert any("not installed on bravo" in each for each in (await propose(context)).warnings)
+    assert any(
+        "not installed on bravo" in each for each in (await propose(context)).briefing.warnings
+    )
     backend.answers["charlie", AGENT] = ProbeResult(0, "missing\n")
     for node in ("bravo", "charlie"):
         backend.answers[node, "os-release"] = ProbeResult(0, "ID=ubuntu\n")

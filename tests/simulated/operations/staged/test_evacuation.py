@@ -74,8 +74,8 @@ async def test_nothing_is_sent_if_libvirt_has_gone_since_the_plan(backend, conte
 async def test_move_that_would_stop_another_guest_is_left_out_of_the_fallback(backend, context):
     backend.predict_also("web1", Action(ActionKind.STOP, "web2", "bravo"))
     proposal = await propose_evacuation(context, "alpha")
-    assert proposal.stopped == ("web2",)
-    assert not proposal.fallback.commands
+    assert proposal.stakes.stopped == ("web2",)
+    assert not proposal.fallback.work.commands
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ async def test_vm_of_another_node_stays_where_it_is(backend, context):
     before, history = boots(backend), backend.cluster.vm("web2").history
     proposal = await propose_evacuation(context, "alpha")
     await confirm_and_run(proposal)
-    assert "web2" not in {row.vm for row in proposal.overview.rows}
+    assert "web2" not in {row.vm for row in proposal.table.overview.rows}
     assert backend.cluster.vm("web2").history == history
     assert (boots(backend), left_behind(backend)) == (before, [])
 
@@ -45,8 +45,8 @@ async def test_evacuation_that_displaces_no_vm_pins_none(context):
 async def test_plan_restarts_no_vm_that_only_the_moves_would_attract(backend, context, way):
     backend.world.guest("web2").allow_migrate = False
     proposal = await propose_evacuation(context, "alpha", way)
-    assert not proposal.stopped
-    assert {row.source for row in proposal.overview.rows} == {"alpha"}
+    assert not proposal.stakes.stopped
+    assert {row.source for row in proposal.table.overview.rows} == {"alpha"}
 
 
 async def test_plan_shows_where_a_vm_ends_that_does_not_stay_on_its_target(backend, context):
@@ -54,7 +54,7 @@ async def test_plan_shows_where_a_vm_ends_that_does_not_stay_on_its_target(backe
     edited = replace(context, edits=PlanEdits(targets={"db-primary": "bravo"}))
     proposal = await propose_evacuation(edited, "charlie")
     await confirm_and_run(proposal)
-    [row] = proposal.overview.rows
+    [row] = proposal.table.overview.rows
     assert row.target == place(backend, "db-primary") == "alpha"
     assert "bravo" in row.why
 
@@ -94,7 +94,7 @@ async def test_restart_at_the_end_of_a_pin_needs_consent(backend, context):
     restart = Action(ActionKind.MOVE, "web2", "bravo", "charlie")
     backend.predict_also("--clear --resource web2", restart)
     proposal = await propose_evacuation(context, "alpha")
-    assert proposal.stopped == ("web2",)
+    assert proposal.stakes.stopped == ("web2",)
     reports = await confirm_and_run(proposal.fallback)
     assert "would stop web2" in reports[-1].text
     assert not backend.cluster.node("alpha").standby and backend.cluster.vm("web2").constraints

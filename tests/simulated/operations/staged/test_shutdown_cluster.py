@@ -104,7 +104,7 @@ async def test_cluster_that_ignores_quorum_needs_none(backend, context):
 
 async def test_every_running_guest_needs_consent(backend, context):
     proposal = await propose(context)
-    assert {*proposal.stopped} == {"web1", "web2", "db-primary"}
+    assert {*proposal.stakes.stopped} == {"web1", "web2", "db-primary"}
     with pytest.raises(Refused):
         await carry_out(run_proposal, proposal, Consent(("web1", "web2")))
     assert not written(backend)
@@ -148,7 +148,7 @@ async def test_storage_stays_under_a_lockspace(backend, context):
     backend.configure("resources", cibs.vm("fs", None, "", {"directory": "/vm"}, agent))
     backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(0, "s space:2:/vm/leases:0\n")
     proposal = await propose(context)
-    assert "will end after the guests" in proposal.effects[0].text
+    assert "will end after the guests" in proposal.briefing.effects[0].text
     with pytest.raises(WorkflowFailed, match="could reset bravo"):
         await confirm_and_run(proposal)
     assert has_storage(backend)
@@ -176,8 +176,8 @@ async def test_pacemaker_stays_while_storage_is_active(backend, context):
         lambda now: with_resources(now, service("nfs", "bravo", managed=False, orphan=True))
     )
     proposal = await propose(context)
-    assert "will end part-way through the storage" in proposal.effects[0].text
-    assert not any("nfs" in each.text for each in proposal.effects[1:])
+    assert "will end part-way through the storage" in proposal.briefing.effects[0].text
+    assert not any("nfs" in each.text for each in proposal.briefing.effects[1:])
     with pytest.raises(WorkflowFailed, match="nfs cannot be stopped"):
         await confirm_and_run(proposal)
     assert has_pacemaker_everywhere(backend)
@@ -248,7 +248,7 @@ async def test_node_that_stays_up_is_named(backend, context):
 async def test_shutdown_goes_as_far_as_its_plan_and_no_further(backend, context, depth):
     proposal = await propose(context, depth)
     await confirm_and_run(proposal)
-    for commands in ([*map(str, proposal.commands)], written(backend)):
+    for commands in ([*map(str, proposal.work.commands)], written(backend)):
         assert ("systemctl stop pacemaker" in commands) is (depth >= Depth.PACEMAKER)
         assert ("systemctl poweroff" in commands) is (depth is Depth.NODES)
 
@@ -302,8 +302,10 @@ def run_update(backend, node):
 async def test_node_stays_on_during_its_update(backend, context):
     run_update(backend, "bravo")
     proposal = await propose(context)
-    assert "an update is still running on bravo" in proposal.effects[0].text
-    assert "vmferry powers off alpha and charlie" in [each.text for each in proposal.effects]
+    assert "an update is still running on bravo" in proposal.briefing.effects[0].text
+    assert "vmferry powers off alpha and charlie" in [
+        each.text for each in proposal.briefing.effects
+    ]
     assert proposal.plan.reaches is Depth.PACEMAKER
     with pytest.raises(WorkflowFailed, match="running on bravo, which stays on"):
         await confirm_and_run(proposal)
@@ -314,14 +316,14 @@ async def test_node_stays_on_during_its_update(backend, context):
 
 async def test_paused_guest_that_also_runs_elsewhere_is_not_resumed(backend, context):
     backend.show(partial(with_vm, state=VMState.PAUSED, found_on=("alpha", "bravo")))
-    assert not any("resume" in each.argv for each in (await propose(context)).commands)
+    assert not any("resume" in each.argv for each in (await propose(context)).work.commands)
 
 
 async def test_vm_whose_stop_is_blocked_keeps_the_storage_in_the_plan(backend, context):
     backend.predict_also("target-role", Action(ActionKind.STOP, "web2", "bravo", reason=BLOCKED))
     proposal = await propose(context)
-    assert "web2 cannot be stopped" in proposal.effects[0].text
-    assert not any(STOP_STORAGE in each.purpose for each in proposal.commands)
+    assert "web2 cannot be stopped" in proposal.briefing.effects[0].text
+    assert not any(STOP_STORAGE in each.purpose for each in proposal.work.commands)
 
 
 async def test_overtaken_run_does_not_advise_starting_pacemaker(backend, context):
@@ -360,5 +362,5 @@ async def test_plan_with_a_deadline_needs_no_working_cluster(backend, context, f
     proposal = await propose_shutdown(context, ShutdownOptions(Depth.NODES, within_s=300))
     assert (proposal.refusal, proposal.plan.reaches) == (None, Depth.NODES)
     assert [each.kind for each in proposal.plan.obstacles] == [kind]
-    assert {each.argv[1] for each in proposal.commands} == {"stop", "poweroff"}
-    assert {*proposal.stopped} == {"web1", "web2", "db-primary"}
+    assert {each.argv[1] for each in proposal.work.commands} == {"stop", "poweroff"}
+    assert {*proposal.stakes.stopped} == {"web1", "web2", "db-primary"}

@@ -104,4 +104,6 @@ async def test_evacuation_needs_consent_for_a_guest_that_its_standby_kills(backe
     backend.show(partial(with_vm, managed=False))
     backend.world.guest("web1").managed = False
     backend.predict_also("crm_standby", UNMOUNT)
-    assert (await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)).stopped == ("web1",)
+    assert (await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)).stakes.stopped == (
+        "web1",
+    )

@@ -88,14 +88,14 @@ async def test_target_that_has_filled_up_needs_consent(backend):
 async def test_failure_timeout_is_suspended_since_it_would_end_a_block(backend, journal):
     backend.show(partial(with_settings, forgets_failures=True))
     proposal = await planned_move(backend, "web1", "bravo", journal)
-    assert 'name="failure-timeout" value="0"' in str(proposal.commands[0])
+    assert 'name="failure-timeout" value="0"' in str(proposal.work.commands[0])
 
 
 @pytest.mark.parametrize("operation", ["migrate_to", "migrate_from"])
 async def test_vm_that_could_only_be_half_protected_gets_a_warning(backend, journal, operation):
     backend.show(partial(with_settings, **{operation: None}))
     proposal = await planned_move(backend, "web1", "bravo", journal)
-    assert any("web1 cannot be protected" in each for each in proposal.warnings)
+    assert any("web1 cannot be protected" in each for each in proposal.briefing.warnings)
     assert not await can_protect(backend, backend.cluster.vms)
 
 
@@ -344,7 +344,8 @@ async def test_vm_is_not_moved_while_libvirt_has_it_elsewhere(backend):
 
 
 async def test_open_question_of_a_plan_needs_its_own_consent(backend, journal):
-    proposal = replace(await planned_move(backend, "web1", "bravo", journal), needs_unchecked=True)
+    proposal = await planned_move(backend, "web1", "bravo", journal)
+    proposal = replace(proposal, stakes=replace(proposal.stakes, needs_unchecked=True))
     with pytest.raises(Refused, match="not checked, and not confirmed"):
         await carry_out(run_proposal, proposal, Consent())
 

@@ -35,14 +35,14 @@ async def propose_in_time(
     running = tuple(row.vm for row in rows)
     force_s = Clock(within_s, None).times.force_s
     forcing = f"all guests shut down, and are forced off after {span_text(force_s)}"
+    draft = draft_shutdown(context, ShutdownPlan(options, serves_storage=False))
     proposal = replace(
-        draft_shutdown(context, ShutdownPlan(options, serves_storage=False)),
+        draft,
         run=carry_out,
-        version=None,
-        stopped=running,
-        requested=running,
-        overview=Overview(rows),
-        effects=(Remark(forcing, Level.CAUTION),),
+        work=replace(draft.work, version=None),
+        table=replace(draft.table, overview=Overview(rows)),
+        briefing=replace(draft.briefing, effects=(Remark(forcing, Level.CAUTION),)),
+        stakes=replace(draft.stakes, stopped=running, requested=running),
     )
 
     async def add_plan() -> None:
@@ -52,18 +52,24 @@ async def propose_in_time(
         proposal = replace(
             proposal,
             plan=planned.plan,
-            commands=planned.commands,
-            actions=planned.actions,
-            overview=planned.overview,
-            effects=planned.effects or proposal.effects,
-            forecast=planned.forecast,
-            warnings=planned.warnings,
-            steps=planned.steps,
-            not_checked=planned.not_checked,
+            work=replace(
+                proposal.work,
+                commands=planned.work.commands,
+                actions=planned.work.actions,
+            ),
+            table=replace(proposal.table, overview=planned.table.overview),
+            briefing=replace(
+                proposal.briefing,
+                effects=planned.briefing.effects or proposal.briefing.effects,
+                forecast=planned.briefing.forecast,
+                warnings=planned.briefing.warnings,
+                steps=planned.briefing.steps,
+                not_checked=planned.briefing.not_checked,
+            ),
         )
 
     limit_s = _ATTENDED_PLAN_S if options.began is None else min(_UNATTENDED_PLAN_S, within_s / 40)
     if failure := await attempt(add_plan(), limit_s):
         unknown = f"what is in the way ({failure}); the shutdown does not wait for that"
-        return replace(proposal, not_checked=(unknown,))
+        return replace(proposal, briefing=replace(proposal.briefing, not_checked=(unknown,)))
     return proposal

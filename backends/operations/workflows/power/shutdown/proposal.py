@@ -16,7 +16,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Proposal, Remark
+from backends.operations.planning.proposal import Context, Proposal, Remark, Stakes, Traits, Work
 from backends.operations.sending.marks import new_owner
 from backends.operations.sending.run import Run
 from backends.operations.workflows.power import edits, nodes
@@ -63,10 +63,9 @@ def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
         title="Shut down the cluster",
         label="Shut down",
         doing=DOING["shutdown-cluster"],
-        hazard="shut down the cluster",
-        words=("SHUTDOWN",),
-        version=context.backend.cluster.version,
-        stops_cluster=True,
+        work=Work(version=context.backend.cluster.version),
+        traits=Traits(stops_cluster=True),
+        stakes=Stakes(hazard="shut down the cluster", words=("SHUTDOWN",)),
     )
 
 
@@ -96,15 +95,20 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
     draft = replace(
         draft,
         plan=plan,
-        commands=plan.commands,
-        actions=tuple(each for each in actions if each.kind is not ActionKind.MIGRATE),
-        stopped=stopped,
-        requested=stopped,
-        rows=tuple(_list_rows(cluster, survey, plan, stopped)),
-        effects=(*describe_unhandled(plan), *map(Remark, steps)),
-        forecast=tuple(describe_time(plan)),
-        warnings=tuple(warnings),
-        steps=() if options.within_s is None else _STEPS_AS_NEEDED,
+        work=replace(
+            draft.work,
+            commands=plan.commands,
+            actions=tuple(each for each in actions if each.kind is not ActionKind.MIGRATE),
+        ),
+        table=replace(draft.table, rows=tuple(_list_rows(cluster, survey, plan, stopped))),
+        briefing=replace(
+            draft.briefing,
+            effects=(*describe_unhandled(plan), *map(Remark, steps)),
+            forecast=tuple(describe_time(plan)),
+            warnings=tuple(warnings),
+            steps=() if options.within_s is None else _STEPS_AS_NEEDED,
+        ),
+        stakes=replace(draft.stakes, stopped=stopped, requested=stopped),
     )
     return await _complete(draft)
 
@@ -115,20 +119,33 @@ async def _complete(draft: ShutdownProposal) -> ShutdownProposal:
         return proposal if draft.plan.options.within_s is None else _waive_consent(proposal)
     plan = add_obstacles(draft.plan, [Obstacle(Kind.HARMFUL_STOP, proposal.refusal)])
     if plan.options.within_s is None:
-        return replace(proposal, plan=plan, effects=(), forecast=())
-    return replace(draft, plan=plan, warnings=(proposal.refusal, *draft.warnings))
+        return replace(
+            proposal, plan=plan, briefing=replace(proposal.briefing, effects=(), forecast=())
+        )
+    return replace(
+        draft,
+        plan=plan,
+        briefing=replace(draft.briefing, warnings=(proposal.refusal, *draft.briefing.warnings)),
+    )
 
 
 def _waive_consent(proposal: ShutdownProposal) -> ShutdownProposal:
     """Turn the losses into warnings, since an empty battery would cause them too."""
     plan = add_obstacles(proposal.plan, list_losses(proposal))
     losses = (f"{e}; {e.handling}" for e in plan.obstacles if e.kind is Kind.STATE_LOSS)
-    warnings = (*losses, *proposal.warnings)
-    return replace(proposal, plan=plan, warnings=warnings, losses=(), needs_unchecked=False)
+    warnings = (*losses, *proposal.briefing.warnings)
+    return replace(
+        proposal,
+        plan=plan,
+        briefing=replace(proposal.briefing, warnings=warnings),
+        stakes=replace(proposal.stakes, losses=(), needs_unchecked=False),
+    )
 
 
 def list_losses(proposal: ShutdownProposal) -> list[Obstacle]:
-    return [Obstacle(Kind.STATE_LOSS, each.summary, (each.guest,)) for each in proposal.losses]
+    return [
+        Obstacle(Kind.STATE_LOSS, each.summary, (each.guest,)) for each in proposal.stakes.losses
+    ]
 
 
 async def _plan_stops(
@@ -229,4 +246,4 @@ def _plan_later_steps(
 
 async def _run(proposal: ShutdownProposal, run: Run) -> None:
     plan = proposal.plan
-    await shut_down_carefully(plan.options, plan.commands, run.allowing(proposal.stopped))
+    await shut_down_carefully(plan.options, plan.commands, run.allowing(proposal.stakes.stopped))

@@ -16,7 +16,7 @@ from backends.model.replace import replace
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Context, Proposal, Remark
+from backends.operations.planning.proposal import Briefing, Context, Proposal, Remark, VmTable, Work
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import DOING
@@ -49,12 +49,12 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
     targets = await _predict_targets(context.backend, plan)
     sized = await read_sizes(context.backend, targets)
     whole = await _propose(context, plan, targets, sized)
-    if not whole.overfilled or whole.overview is None:
+    if not whole.stakes.overfilled or whole.table.overview is None:
         return whole
-    misfits = (replace(r, target=None) for r in whole.overview.rows if r.fate is Fate.NO_ROOM)
+    misfits = (replace(r, target=None) for r in whole.table.overview.rows if r.fate is Fate.NO_ROOM)
     part = await _propose(context, replace(plan, misfits=tuple(misfits)), targets, sized)
     # What still overfills a node has run there before, or is left out when its turn comes.
-    part = replace(part, label="Start the others", overfilled=())
+    part = replace(part, label="Start the others", stakes=replace(part.stakes, overfilled=()))
     return replace(whole, label="Start and overfill", fallback=part)
 
 
@@ -101,14 +101,17 @@ async def _propose(
         title="Start the cluster",
         label="Start",
         doing=DOING[KIND],
+        work=Work(commands=plan.commands, version=cluster.version),
+        table=VmTable(
+            rows=() if refusal else tuple(_list_rows(cluster, plan, targets)),
+            sized=sized,
+            newcomers=tuple(vm for vm in due if targets.get(vm) != plan.homes[vm]),
+        ),
+        briefing=Briefing(
+            effects=() if refusal else tuple(map(Remark, _describe_steps(cluster, plan))),
+            warnings=tuple(_list_warnings(cluster, plan)),
+        ),
         refusal=refusal,
-        commands=plan.commands,
-        effects=() if refusal else tuple(map(Remark, _describe_steps(cluster, plan))),
-        warnings=tuple(_list_warnings(cluster, plan)),
-        rows=() if refusal else tuple(_list_rows(cluster, plan, targets)),
-        sized=sized,
-        newcomers=tuple(vm for vm in due if targets.get(vm) != plan.homes[vm]),
-        version=cluster.version,
     )
     return await complete(draft)
 

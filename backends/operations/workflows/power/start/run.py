@@ -79,7 +79,7 @@ class _Start:
         self._started: set[str] = set()
         self._before = run.cluster
         """The state before the first VM started. A guest takes its memory only bit by bit."""
-        self._sized = {vm.id: vm for vm in proposal.sized}
+        self._sized = {vm.id: vm for vm in proposal.table.sized}
         self._nodes = membership.NodeStart(
             run, self._plan.nodes, self._options.wait_s, self._require_no_new_shutdown
         )
@@ -275,7 +275,7 @@ class _Start:
     async def _require_room(self, away: Mapping[str, str | None]) -> None:
         """Raise `Refused` if these VMs overfill their targets without consent. The VMs that ran
         there before keep their room, even if they start later."""
-        asked = {vm: to for vm, to in away.items() if to not in self._proposal.overfilled}
+        asked = {vm: to for vm, to in away.items() if to not in self._proposal.stakes.overfilled}
         if self._options.may_overfill or not asked:
             return
         now = {vm.id: vm.node for vm in self._run.cluster.vms if vm.node}
