@@ -25,11 +25,15 @@ ANSWERS_WITHIN_S = 10.0
 _GOING_ON = (Phase.COPYING, Phase.SWITCHING, Phase.STOPPING)
 
 
-class _Copy(Struct, frozen=True):
+class _FirstSighting(Struct, frozen=True):
+    """What Pacemaker knew when a memory copy was first seen."""
+
     source: str
     dc: str | None
-    asked: frozenset[Call]
-    before: frozenset[Call]
+    requests: frozenset[Call]
+    """The `migrate_to` operations that were pending on the source."""
+    ended: frozenset[Call]
+    """The operations in the VM's history that had already ended."""
 
 
 class UntrackedCopies:
@@ -42,7 +46,7 @@ class UntrackedCopies:
     """
 
     def __init__(self) -> None:
-        self._seen: dict[str, _Copy] = {}
+        self._seen: dict[str, _FirstSighting] = {}
 
     def is_untracked(self, cluster: Cluster, vm: VM) -> bool:
         """Whether this VM was being copied, and Pacemaker no longer waits for the end of that.
@@ -57,8 +61,8 @@ class UntrackedCopies:
         if copy is None:
             if migration is not None and migration.phase is Phase.COPYING:
                 ended = frozenset(operation_key(op) for op in vm.history if not op.pending)
-                asked = _asked(vm, migration.source)
-                self._seen[vm.id] = _Copy(migration.source, cluster.dc, asked, ended)
+                asked = _list_requests(vm, migration.source)
+                self._seen[vm.id] = _FirstSighting(migration.source, cluster.dc, asked, ended)
             return False
         source = cluster.node(copy.source)
         if source is None or source.state in LOST:
@@ -67,26 +71,29 @@ class UntrackedCopies:
             del self._seen[vm.id]
             return False
         goes_on = migration is not None and migration.phase in _GOING_ON
-        asked_again = not _asked(vm, copy.source) <= copy.asked
+        asked_again = not _list_requests(vm, copy.source) <= copy.requests
         if goes_on and not asked_again and cluster.dc in (copy.dc, None):
             return False
         del self._seen[vm.id]
         return True
 
 
-def _asked(vm: VM, source: str) -> frozenset[Call]:
+def _list_requests(vm: VM, source: str) -> frozenset[Call]:
+    """Return the VM's `migrate_to` operations that are pending on the source."""
     running = (op for op in vm.history if op.pending and op.node == source)
     return frozenset(operation_key(op) for op in running if op.task == "migrate_to")
 
 
-def _has_ended(vm: VM, copy: _Copy) -> bool:
+def _has_ended(vm: VM, copy: _FirstSighting) -> bool:
     """Whether the migration has ended, or the VM was started again because its source died."""
-    return any(
-        (op.task == "start" or (op.node == copy.source and op.task in ("migrate_to", "stop")))
-        and not op.pending
-        and operation_key(op) not in copy.before
-        for op in vm.history
-    )
+    for op in vm.history:
+        if op.pending or operation_key(op) in copy.ended:
+            continue
+        if op.task == "start":
+            return True
+        if op.node == copy.source and op.task in ("migrate_to", "stop"):
+            return True
+    return False
 
 
 class StandingTransitions:
@@ -108,8 +115,11 @@ class StandingTransitions:
         """Return the VMs for which nothing that aborts a transition has changed since before their
         `migrate_to` began. Call it with each new state."""
         inputs = read_transition_inputs(cluster)
-        vms = ((cluster.vm(each.vm), each.source) for each in cluster.migrations)
-        running = {vm.id for vm, source in vms if vm is not None and _asked(vm, source)}
+        running = set()
+        for migration in cluster.migrations:
+            vm = cluster.vm(migration.vm)
+            if vm is not None and _list_requests(vm, migration.source):
+                running.add(vm.id)
         is_unchanged = inputs is not None and inputs == self._inputs
         begun = running - self._running
         if not is_unchanged:
@@ -117,7 +127,9 @@ class StandingTransitions:
         elif begun:
             # An aborted transition begins nothing more, and the next waits for its copies.
             self._standing = self._standing | begun | self._undecided
-        self._inputs, self._running, self._standing = inputs, running, self._standing & running
+        self._inputs = inputs
+        self._running = running
+        self._standing = self._standing & running
         return self._standing
 
 
@@ -150,12 +162,12 @@ class EndangeredCopies:
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
         """Return those of these VMs whose copies need a guard. Call it with each new state."""
-        return self._find_exposed(vms) | await self._find_futile(vms)
+        return self._find_unprotected(vms) | await self._find_futile(vms)
 
-    def _find_exposed(self, vms: Collection[str]) -> frozenset[str]:
+    def _find_unprotected(self, vms: Collection[str]) -> frozenset[str]:
         """Return the VMs that are being copied, and no longer have the protection that they had."""
         cluster = self._backend.cluster
-        copied = [*filter(None, (cluster.vm(name) for name, _ in _copied(cluster, vms)))]
+        copied = [*filter(None, (cluster.vm(name) for name, _ in _list_copies(cluster, vms)))]
         recorded = (r for r in cluster.records if any(s.name == "on-fail" for s in r.settings))
         expected = self._protected.union(record.resource for record in recorded)
         self._protected = {
@@ -164,10 +176,10 @@ class EndangeredCopies:
         return frozenset(vm.id for vm in copied if vm.id in expected - self._protected)
 
     async def _find_futile(self, vms: Collection[str]) -> frozenset[str]:
-        """Those of these VMs that are being copied in vain. The result is empty if nothing has
-        changed since the scheduler was last asked."""
+        """Return those of these VMs that are being copied, but that the scheduler would not let
+        arrive. The result is empty if nothing has changed since it was last asked."""
         cluster, began = self._backend.cluster, time.monotonic()
-        copied = _copied(cluster, {*vms} - self._transitions.find(cluster))
+        copied = _list_copies(cluster, {*vms} - self._transitions.find(cluster))
         if not copied or cluster.version == self._asked:
             self._unanswered_since = None
             return frozenset()
@@ -180,7 +192,7 @@ class EndangeredCopies:
         self._unanswered_since = None
         self._asked = cluster.version
         arrive = {(a.resource, a.target) for a in predicted if a.kind is ActionKind.MIGRATE}
-        still = copied & _copied(self._backend.cluster, vms)
+        still = copied & _list_copies(self._backend.cluster, vms)
         return frozenset(vm for vm, _ in still - arrive)
 
     def _assume_the_worst(
@@ -195,7 +207,7 @@ class EndangeredCopies:
         cluster = self._backend.cluster
         is_over = time.monotonic() - self._unanswered_since >= limit_s
         if is_over and cluster.stale_pacemaker() is None:
-            return frozenset(vm for vm, _ in _copied(cluster, vms))
+            return frozenset(vm for vm, _ in _list_copies(cluster, vms))
         return _list_suspects(cluster, vms)
 
 
@@ -210,8 +222,9 @@ class NewDependents:
     async def find(self, safeguards: Safeguards) -> frozenset[str]:
         """Return the VMs whose copies need a guard. Call it with each new state."""
         cluster = self._backend.cluster
-        copied = sorted(vm for vm, _ in _copied(cluster, safeguards.protected))
-        question = cluster.version and cluster.version.epoch, copied
+        copied = sorted(vm for vm, _ in _list_copies(cluster, safeguards.protected))
+        epoch = cluster.version.epoch if cluster.version else None
+        question = (epoch, copied)
         if not copied or question == self._asked:
             return frozenset()
         self._asked = question
@@ -226,24 +239,25 @@ class NewDependents:
 
 
 def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:
-    """The copies whose target is closed, and all of them if another migration has failed."""
+    """Return the copied VMs whose target is closed to them; all if any migration has failed."""
     has_failure = any(map(failed_migration, cluster.vms))
-    return frozenset(
-        vm.id
-        for name, target in _copied(cluster, vms)
-        if (vm := cluster.vm(name)) is not None and target is not None
-        if has_failure or why_closed(cluster, vm, target)
-    )
+    suspects = set()
+    for name, target in _list_copies(cluster, vms):
+        vm = cluster.vm(name)
+        if vm is None or target is None:
+            continue
+        if has_failure or why_closed(cluster, vm, target):
+            suspects.add(vm.id)
+    return frozenset(suspects)
 
 
-def _copied(cluster: Cluster, vms: Collection[str]) -> set[tuple[str, str | None]]:
-    """The VMs that are being copied, with their targets. In maintenance a VM is taken care of
-    already."""
-    return {
-        (migration.vm, migration.target)
-        for migration in cluster.migrations
-        if migration.vm in vms
-        and migration.phase is Phase.COPYING
-        and (vm := cluster.vm(migration.vm)) is not None
-        and not vm.maintenance
-    }
+def _list_copies(cluster: Cluster, vms: Collection[str]) -> set[tuple[str, str | None]]:
+    """Return those of these VMs that are being copied without a guard, with their targets."""
+    copies = set()
+    for migration in cluster.migrations:
+        if migration.vm not in vms or migration.phase is not Phase.COPYING:
+            continue
+        vm = cluster.vm(migration.vm)
+        if vm is not None and not vm.maintenance:  # In maintenance it is taken care of already.
+            copies.add((migration.vm, migration.target))
+    return copies

@@ -46,13 +46,13 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
     running = replace(VM, node="bravo", nodes=("bravo",), maintenance=True)
     answers = [replace(running, history=(seen, late)), replace(running, history=(seen,))]
 
-    async def look_anew(*_: object) -> object:
+    async def probe_again(*_: object) -> object:
         return answers.pop(0)
 
     async def in_maintenance(*_: object) -> None:
         pass
 
-    monkeypatch.setattr(location, "_look_anew", look_anew)
+    monkeypatch.setattr(location, "_probe_again", probe_again)
     monkeypatch.setattr(location, "require_maintenance", in_maintenance)
     run = Run(
         SimpleNamespace(cluster=make_cluster(running)),
@@ -61,5 +61,5 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
         None,
         turn=None,
     )
-    await location.locate_guest(run, SimpleNamespace(vm="web1", source=None), (), ends=False)
+    await location.locate_guest(run, SimpleNamespace(vm="web1", source=None), (), aborts_job=False)
     assert not answers

@@ -31,7 +31,7 @@ async def nodes_in_doubt(
     cluster = backend.cluster
     vm = cluster.vm(intent.vm)
     seen = {node.name for node in cluster.nodes if can_be_probed(node)}
-    had_it = _possible_nodes(intent) | {*(vm.nodes if vm is not None else ())}
+    had_it = _list_possible_nodes(intent) | {*(vm.nodes if vm is not None else ())}
     unseen = [
         name  # also of a node that was removed from the cluster: its guests go on running
         for name in sorted(had_it - seen)
@@ -42,7 +42,7 @@ async def nodes_in_doubt(
     return tuple(facts.node for facts in answers if not is_absent(facts, domain))
 
 
-def _possible_nodes(intent: RescueIntent) -> frozenset[str]:
+def _list_possible_nodes(intent: RescueIntent) -> frozenset[str]:
     """Return the nodes where the guest may be: source, target, and those whose last recorded
     operation is not a stop."""
     last = {node: task for node, task, *_ in intent.calls if task != "monitor"}
@@ -61,14 +61,26 @@ def _was_fenced(
     """
     events = [e for e in cluster.fencing if (e.node, e.status) == (node, "success")]
     events = [event for event in events if event.action != "on"]
-    there = (at for name, _, _, at in intent.calls if name == node and at is not None)
-    since = max((intent.at, *there))  # the clock here may be slow, that of the node is its own
-    if list_new_fencings(before, events) or any(e.at is not None and e.at > since for e in events):
+    if list_new_fencings(before, events):
         return True
+    began_at = _find_start_time(intent, node)
+    if any(event.at is not None and event.at > began_at for event in events):
+        return True
+    return bool(events) and _is_history_erased(cluster, node, intent)
+
+
+def _find_start_time(intent: RescueIntent, node: str) -> float:
+    """Return when the rescue began. The local clock may be slow, so that is no earlier than the
+    VM's last operation on the node."""
+    times = (at for name, _, _, at in intent.calls if name == node and at is not None)
+    return max((intent.at, *times))
+
+
+def _is_history_erased(cluster: Cluster, node: str, intent: RescueIntent) -> bool:
+    """Return whether the VM had a history on the node when the rescue began, and has none now."""
     vm = cluster.vm(intent.vm)
-    known = any(call[0] == node for call in intent.calls)
-    erased = vm is not None and not any(operation.node == node for operation in vm.history)
-    return bool(events) and known and erased
+    had_history = any(name == node for name, *_ in intent.calls)
+    return had_history and vm is not None and not any(op.node == node for op in vm.history)
 
 
 def is_absent(facts: Facts, domain: str) -> bool:

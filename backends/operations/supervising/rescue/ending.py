@@ -40,7 +40,7 @@ from backends.operations.checks.hold_release import Go, Guard, Release, examine_
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
-from backends.operations.states import require_vm, settled
+from backends.operations.states import TimeLimit, require_vm, settled
 from backends.operations.supervising.rescue.absence import fenced_nodes, has_died
 from backends.operations.supervising.rescue.holds import (
     advise_recovery,
@@ -79,6 +79,8 @@ _PROBING: WeakKeyDictionary[Backend, asyncio.Lock] = WeakKeyDictionary()
 
 
 class RescueMode(StrEnum):
+    """What a rescue does about the VM's migration. Journals store these values."""
+
     ABORT = "abort"
     """End the memory copy now."""
     GUARD = "guard"
@@ -103,7 +105,7 @@ async def finish_rescue(
     while True:
         began = time.monotonic()
         try:
-            await _carry_out(run, intent, fenced_before, on_held)
+            await _take_steps(run, intent, fenced_before, on_held)
             return
         except (Unreachable, TimedOut, ClusterStopped, Outdated) as error:
             now = time.monotonic()
@@ -117,31 +119,60 @@ async def finish_rescue(
 
 
 def find_guard(cluster: Cluster, vm: str) -> Record | None:
-    """The record by which the VM is in maintenance for a while."""
+    """Return the record of the VM's temporary maintenance mode, if it has one."""
     known = cluster.vm(vm)
-    records = cluster.records if known is not None and known.maintenance else ()
-    return next((each for each in records if each.resource == vm and each.maintenance), None)
+    if known is None or not known.maintenance:
+        return None
+    return next(
+        (each for each in cluster.records if each.resource == vm and each.maintenance), None
+    )
 
 
 def is_own_maintenance(run: Run, vm: str) -> bool:
-    """Whether this operation has set it, or may take it over. An earlier version, or a login that
-    may write no record, leaves only a note in the journal."""
+    """Return whether this operation has set the VM's maintenance mode, or may take it over. An
+    earlier version, or a login that may write no record, leaves only a note in the journal."""
     if (guard := find_guard(run.cluster, vm)) is not None:
         return guard.run == run.life.run or guard.is_abandoned
     notes = [note for note in run.entry.notes if note.stage == Stage.GUARDING]
     return bool(notes) and not notes[-1].edits
 
 
-async def _carry_out(
+async def _take_steps(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], on_held: Callable[[], None]
 ) -> None:
-    name, vm = intent.vm, require_vm(run.cluster, intent.vm)
-    is_own = not vm.maintenance or is_own_maintenance(run, name)
+    """Hold the VM, let its migration end, remove its constraint, probe it, and release it."""
+    name = intent.vm
+    vm = require_vm(run.cluster, name)
+    is_own_guard = not vm.maintenance or is_own_maintenance(run, name)
     if not vm.maintenance and (reason := unprotected(run.cluster, vm)):
         run.entry.close("an option stands in the way")
         raise WorkflowFailed(f"{name} was left unchanged: {reason.reason}", fix=reason.fix)
+
+    intent = await _hold_vm_and_bystanders(run, intent, is_own_guard=is_own_guard)
+    on_held()
+    ended = await _let_migration_end(run, intent, vm)
+    if not is_own_guard:
+        run.say(Stage.FOLLOWING, f"waiting until {name} is out of maintenance mode")
+        await run.until(
+            lambda now: not require_vm(now, name).maintenance, within_s=GIVEN_BACK_WITHIN_S
+        )
+    try:
+        await finish_arrivals(run)
+        require_guard = partial(require_maintenance, run.backend, name)
+        await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=require_guard)
+        await _probe_and_release(run, intent, fenced_before, ended)
+    except MaintenanceEnded:
+        await _report_ended_maintenance(run, intent)
+
+
+async def _hold_vm_and_bystanders(
+    run: Run, intent: RescueIntent, *, is_own_guard: bool
+) -> RescueIntent:
+    """Put the VM and what depends on it into maintenance mode. Return the intent, with the value of
+    `maintenance` that the VM is to have afterwards."""
+    name = intent.vm
     has_planned_holds = bool(recorded_holds(run.entry))
-    if is_own:
+    if is_own_guard:
         arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
         record_holds(run.entry, arrived)
         holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
@@ -154,45 +185,51 @@ async def _carry_out(
         await begin_holds(run, name)
     elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
         await hold_bystanders(run, intent)
-    on_held()
-    if intent.kind == RescueMode.ABORT or _target_leaves(run.cluster, name):
+    return intent
+
+
+async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
+    """Abort the copy if that is due, wait for the end of the migration, and return the VM then."""
+    if intent.kind == RescueMode.ABORT or _is_target_leaving(run.cluster, intent.vm):
         await end_copy(run, vm, intent.source or "")
     run.say(Stage.FOLLOWING, "waiting until the migration has ended")
     ended = await run.until_vm(
-        name, lambda vm: not is_pending(vm), "the end of the migration", within_s=ENDED_WITHIN_S
+        intent.vm,
+        lambda vm: not is_pending(vm),
+        "the end of the migration",
+        within_s=ENDED_WITHIN_S,
     )
     if was_started(intent.calls, ended):
+        # The probe will delete the history that shows this.
         text = "it had been restarted before it was guarded"
         run.entry.note(Stage.FOLLOWING, text, was_restarted=True)
-    if not is_own:
-        run.say(Stage.FOLLOWING, f"waiting until {name} is out of maintenance mode")
-        await run.until(
-            lambda now: not require_vm(now, name).maintenance, within_s=GIVEN_BACK_WITHIN_S
-        )
-    try:
-        is_guarded = partial(require_maintenance, run.backend, name)
-        await finish_arrivals(run)
-        await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=is_guarded)
-        async with _PROBING.setdefault(run.backend, asyncio.Lock()):
-            await hold_bystanders(run, intent)
-            ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
-            await locate_guest(run, intent, fenced_before, ends=ends)
-            found = require_vm(run.cluster, name)
-            await locate_bystanders(run, intent, fenced_before)
-            # What must run with the VM follows it first: while held, it would attract the VM.
+    return ended
+
+
+async def _probe_and_release(
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], ended: VM
+) -> None:
+    """Find out where the guests run, end their holds, and report the result. `ended`: the VM at the
+    end of its migration. Raises `WorkflowFailed` and `MaintenanceEnded`."""
+    probing = _PROBING.setdefault(run.backend, asyncio.Lock())
+    async with probing:
+        await hold_bystanders(run, intent)
+        aborts_job = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
+        await locate_guest(run, intent, fenced_before, aborts_job=aborts_job)
+        found = require_vm(run.cluster, intent.vm)
+        await locate_bystanders(run, intent, fenced_before)
+        # What must run with the VM follows it first: while held, it would attract the VM.
+        await end_holds(run, intent)
+        is_holding = bool(remaining_holds(run))  # later holds are for the next migration
+        own = _find_own_hold(run.cluster, intent)
+        last_node = runs_on_after_failure(ended) or ended.node
+        planned = await _release(run, intent, own, found, last_node)
+    now = await _wait_until_stable(run, intent, own, found, planned)
+    if is_holding:
+        async with probing:
             await end_holds(run, intent)
-            is_holding = bool(remaining_holds(run))  # later holds are for the next migration
-            own = _find_own_hold(run.cluster, intent)
-            last_node = runs_on_after_failure(ended) or ended.node
-            planned = await _release(run, intent, own, found, last_node)
-        now = await _wait_until_stable(run, intent, own, found, planned)
-        if is_holding:
-            async with _PROBING[run.backend]:
-                await end_holds(run, intent)
-            require_no_holds(run, intent)
-        _report_result(run, intent, found, now)
-    except MaintenanceEnded:
-        await _report_ended_maintenance(run, intent)
+        require_no_holds(run, intent)
+    _report_result(run, intent, found, now)
 
 
 def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, ...]:
@@ -200,13 +237,12 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return vm.group_constraints
-    of_leaders = (
-        each
-        for leader, node in _list_leaders(cluster, vm.id)
-        for each in leader.constraints
-        if (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, node, None)
-    )
-    return (*removed_by_move(vm, intent.target), *of_leaders, *vm.group_constraints)
+    removable = [*removed_by_move(vm, intent.target)]
+    for leader, target in _list_leaders(cluster, vm.id):
+        for each in leader.constraints:
+            if each.kind is ConstraintKind.PREFER and each.node == target and each.expires is None:
+                removable.append(each)
+    return (*removable, *vm.group_constraints)
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
@@ -214,32 +250,41 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
-    leaders = _list_leaders(cluster, vm.id) if intent.kind == RescueMode.ABORT else ()
-    return [edit for each in ((vm, intent.target), *leaders) for edit in _clearing(intent, *each)]
+    edits = _list_clearing_of(intent, vm, intent.target)
+    if intent.kind == RescueMode.ABORT:
+        for leader, target in _list_leaders(cluster, vm.id):
+            edits = [*edits, *_list_clearing_of(intent, leader, target)]
+    return edits
 
 
 def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     """Return the edits that remove the constraints of the VM's group."""
     vm = require_vm(cluster, intent.vm)
     group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
-    return _clearing(intent, group, intent.target)
+    return _list_clearing_of(intent, group, intent.target)
 
 
-def _clearing(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
+def _list_clearing_of(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
+    """Return the edits that remove those of one VM's constraints that this rescue may remove."""
     if intent.shown is None:
         return clearing_own(vm, target, intent.earlier or ())
     return clearing_only(vm, intent.shown, target)
 
 
 def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
-    """The VMs whose move takes this one along, with their targets. Such a move is the only one of
-    its operation that is under way."""
+    """Yield the VMs whose move takes this one along, with their targets. Such a move is the only
+    one of its operation that is under way."""
     own = [each for each in cluster.records if each.resource == name]
-    runs = () if any(each.prefers for each in own) else {each.run for each in own}
-    ahead = {each.value for record in own for each in record.settings if each.name == TURN}
+    if any(each.prefers for each in own):
+        return  # It has a move of its own.
+    runs = {each.run for each in own}
+    settings = (setting for record in own for setting in record.settings)
+    ahead = {each.value for each in settings if each.name == TURN}
     for record in cluster.records:
-        vm = cluster.vm(record.resource) if record.run in runs else None
-        if vm and record.prefers and (vm.node != record.prefers or vm.id in ahead):
+        if record.run not in runs or not record.prefers:
+            continue
+        vm = cluster.vm(record.resource)
+        if vm and (vm.node != record.prefers or vm.id in ahead):
             yield vm, record.prefers
 
 
@@ -258,6 +303,7 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
 
 
 def _find_own_hold(cluster: Cluster, intent: RescueIntent) -> Hold:
+    """Return the hold of the rescued VM itself: from its record, or else from the journal."""
     recorded = list_held(filter(None, [find_guard(cluster, intent.vm)]))
     return recorded[0] if recorded else Hold(intent.vm, intent.maintenance)
 
@@ -267,13 +313,14 @@ async def _release(
 ) -> list[Action]:
     """End the VM's maintenance mode, and return what Pacemaker then does to the VM. `found`: the VM
     after its probe. Raises `WorkflowFailed` if that would harm a guest."""
-    vm, command, planned = intent.vm, own.end, list[Action]()
+    vm, command = intent.vm, own.end
+    planned: list[Action] = []
     await require_maintenance(run.backend, vm)
     if await _is_moved_by_group(run.backend, intent, found, command):
         await run.after_copy(partial(list_group_clearing, intent), Stage.CLEARING)
 
     async def simulate() -> Sequence[Action]:
-        actions = await _require_harmless(run, intent, found, own, last_node)
+        actions = await _require_harmless_release(run, intent, found, own, last_node)
         planned[:] = (action for action in actions if action.resource == vm)
         return actions
 
@@ -299,28 +346,16 @@ async def _wait_until_stable(
 
 def _report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
     """Close the entry, and say where the VM is. Raises `WorkflowFailed` if its guest stopped."""
-    vm, too_late = intent.vm, _came_too_late(intent, found)
+    vm = intent.vm
     if _is_blocked(now):
         run.entry.close("blocked again")
         what = f"{vm} was recovered, but its next migration failed too"
         raise WorkflowFailed(what, fix=f"`vmferry why {vm}` shows the cause")
-    was_restarted = any(note.was_restarted for note in run.entry.notes)
     if vm in intent.confirmed and found.node is None:
         text = f"the guest of {vm} had ended; Pacemaker manages it again: {standing_text(now)}"
-    elif was_restarted or was_started(calls(found), now) or (now.node is None and _ran(intent)):
-        run.entry.close("restarted")
-        if now.node:
-            raise WorkflowFailed(f"{vm} was restarted; it is {now.state.value} on {now.node}")
-        why = ", as somebody has set target-role=Stopped" if now.is_disabled else ""
-        raise WorkflowFailed(f"the guest of {vm} was stopped{why}; Pacemaker manages it again")
-    elif now.node is None:
-        text = f"{vm} is stopped, and Pacemaker manages it again"
-    elif intent.kind == RescueMode.ABORT and now.node != intent.source:
-        text = f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
-    elif too_late:
-        text = f"too late to abort: {vm} moved live to {found.node} and back, without a restart"
     else:
-        text = f"{vm} is on {now.node}; its guest was not restarted"
+        _require_guest_survived(run, intent, found, now)
+        text = _describe_place(intent, found, now)
     if now.maintenance:
         why = "It was in maintenance mode before, and stays"
         if now.own_maintenance != intent.maintenance:
@@ -330,6 +365,32 @@ def _report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
     run.say(Stage.DONE, text)
 
 
+def _require_guest_survived(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
+    """Close the entry and raise `WorkflowFailed` if the guest was restarted or stopped."""
+    was_restarted_before = any(note.was_restarted for note in run.entry.notes)
+    was_restarted_since = was_started(calls(found), now)
+    was_stopped = intent.source is not None and now.node is None
+    if not (was_restarted_before or was_restarted_since or was_stopped):
+        return
+    run.entry.close("restarted")
+    if now.node:
+        raise WorkflowFailed(f"{intent.vm} was restarted; it is {now.state.value} on {now.node}")
+    why = ", as somebody has set target-role=Stopped" if now.is_disabled else ""
+    raise WorkflowFailed(f"the guest of {intent.vm} was stopped{why}; Pacemaker manages it again")
+
+
+def _describe_place(intent: RescueIntent, found: VM, now: VM) -> str:
+    """Say where a rescue has left a VM that came to no harm. `found`: the VM after its probe."""
+    vm = intent.vm
+    if now.node is None:
+        return f"{vm} is stopped, and Pacemaker manages it again"
+    if intent.kind == RescueMode.ABORT and now.node != intent.source:
+        return f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
+    if _came_too_late(intent, found):
+        return f"too late to abort: {vm} moved live to {found.node} and back, without a restart"
+    return f"{vm} is on {now.node}; its guest was not restarted"
+
+
 def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
     """Return whether the guard has ended. A colleague's maintenance may have taken its place."""
     is_held = vm.own_maintenance == resource_commands.HELD or find_guard(cluster, vm.id) is not None
@@ -337,11 +398,8 @@ def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
 
 
 def _is_blocked(vm: VM) -> bool:
+    """Return whether the VM rests in the blocked state, outside maintenance mode."""
     return vm.state is VMState.BLOCKED and not vm.maintenance and not is_pending(vm)
-
-
-def _ran(intent: RescueIntent) -> bool:
-    return intent.source is not None
 
 
 async def _is_moved_by_group(
@@ -358,12 +416,13 @@ async def _is_moved_by_group(
     return calm and not stopped_guests(backend.cluster, predicted)
 
 
-async def _require_harmless(
+async def _require_harmless_release(
     run: Run, intent: RescueIntent, found: VM, own: Hold, last_node: str | None
 ) -> Sequence[Action]:
     """Return what Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes
     the entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
-    end, said = time.monotonic() + stretch(STARTS_WITHIN_S), None
+    limit = TimeLimit(stretch(STARTS_WITHIN_S))
+    said = None
     while True:
         guard = Guard(intent.vm, intent.source, last_node, _must_stay(run.cluster, intent))
         release = Release([own], intent.confirmed, run.unchecked, guard)
@@ -374,7 +433,7 @@ async def _require_harmless(
             raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
         if isinstance(answer, Go):
             return answer.actions
-        if not answer.may_pass or time.monotonic() > end:
+        if not answer.may_pass or limit.is_over():
             problem = (
                 f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
                 f"Pacemaker would immediately {answer.why}"
@@ -382,12 +441,14 @@ async def _require_harmless(
             require_no_holds(run, intent, problem)
             run.entry.close(f"left in maintenance: {answer.why}")
             raise WorkflowFailed(problem, fix=advise_recovery(vm.id))
-        if said != (said := answer.why):
+        if answer.why != said:
+            said = answer.why
             run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
         await asyncio.sleep(STARTS_WITHIN_S / 10)
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
+    """Return whether this is an abort, and the VM has reached another node all the same."""
     return intent.kind == RescueMode.ABORT and vm.node not in (None, intent.source)
 
 
@@ -409,7 +470,7 @@ def is_stable(vm: VM) -> bool:
     return vm.state in (VMState.RUNNING, VMState.PAUSED) and len(vm.nodes) == 1
 
 
-def _target_leaves(cluster: Cluster, vm: str) -> bool:
+def _is_target_leaving(cluster: Cluster, vm: str) -> bool:
     """Whether the VM is being migrated to a node that is shutting down, where no probe would find
     it."""
     migration = cluster.migration(vm)

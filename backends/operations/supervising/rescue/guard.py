@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import nullcontext
 
 from backends.model.cluster import VM, Phase
 from backends.model.commands import history_commands, resource_commands
@@ -34,12 +33,13 @@ async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[]
             confirmed=others,
         )
     if claim is not None and claim.is_move:
-        intent = replace(intent, calls=claim.calls, maintenance=None)
-    else:
-        await run.require_permission(
-            [resource_commands.hold(vm.id, vm.id), history_commands.reprobe(vm.id)]
-        )
-    with nullcontext(run) if claim and claim.is_move else run.begin(intent) as part:
+        # The guard goes into the journal entry of the move.
+        intent = replace(intent, calls=claim.calls, maintenance=None, at=run.entry.intent.at)
+        await finish_rescue(run, intent, on_held)
+        return
+    needed = [resource_commands.hold(vm.id, vm.id), history_commands.reprobe(vm.id)]
+    await run.require_permission(needed)
+    with run.begin(intent) as part:
         await finish_rescue(part, replace(intent, at=part.entry.intent.at), on_held)
 
 

@@ -52,14 +52,14 @@ def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
     return tuple(
         Hold(record.resource, record.maintenance.before, trips.get(record.resource))
         for record in cluster.records
-        if record.maintenance is not None and record.resource != record.cause == vm
+        if record.maintenance is not None and record.cause == vm and record.resource != vm
     )
 
 
 async def find_diverted(
     backend: Backend, rescued: str, rescue: Sequence[Command]
 ) -> tuple[Hold, ...]:
-    """Holds for the VMs that are on their way to a node where they cannot stay after these
+    """Return holds for the VMs that are on their way to a node where they cannot stay after these
     commands. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     names = [vm.id for vm in cluster.vms if is_down(vm) or vm.state is VMState.STOPPING]
@@ -68,16 +68,28 @@ async def find_diverted(
     if not names:
         return ()
     answers = await asyncio.gather(backend.simulate(()), backend.simulate(rescue))
-    due, later = ({a.resource: a.target for a in each if not a.is_blocked} for each in answers)
-    diverted = (name for name in names if due.get(name) not in (None, later.get(name)))
-    return tuple(filter(None, (plan_hold(cluster, name) for name in diverted)))
+    targets_now, targets_later = map(_map_targets, answers)
+    holds = []
+    for name in names:
+        target = targets_now.get(name)
+        is_diverted = target is not None and target != targets_later.get(name)
+        if is_diverted and (hold := plan_hold(cluster, name)):
+            holds.append(hold)
+    return tuple(holds)
+
+
+def _map_targets(actions: Sequence[Action]) -> dict[str, str | None]:
+    """Return the node to which these actions bring each resource; `None` for one that stops."""
+    return {action.resource: action.target for action in actions if not action.is_blocked}
 
 
 def recorded_holds(entry: JournalEntry) -> list[Hold]:
+    """Return the holds in this journal entry, the newest for each resource."""
     return list({hold.resource: hold for note in entry.notes for hold in note.holds}.values())
 
 
 def record_holds(entry: JournalEntry, holds: Sequence[Hold]) -> None:
+    """Write those of these holds into the journal entry that it does not have yet."""
     if new := tuple(hold for hold in holds if hold not in recorded_holds(entry)):
         entry.note(Stage.PREPARING, f"holding {all_of(hold.resource for hold in new)}", holds=new)
 
@@ -99,7 +111,7 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
         return [each for each in with_holds(cluster, name, probes, holds) if each not in ends]
 
     bystanders = await find_bystanders(run.backend, name, until_release, holds_migrations=True)
-    if stopped := _unconfirmed_stops(cluster, intent, bystanders.actions):
+    if stopped := _name_unconfirmed_stops(cluster, intent, bystanders.actions):
         if not _is_all_fenced(run.cluster):
             raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
         raise WorkflowFailed(
@@ -116,11 +128,14 @@ def find_arrived(run: Run, intent: RescueIntent) -> Iterator[Hold]:
     """Yield holds for the companions that have gone ahead to the VM's target. If they had to leave
     it while the VM is guarded, Pacemaker would stop them."""
     safeguard = run.safeguards.of(intent.vm)
-    for name in sorted(run.safeguards.tied.intersection(safeguard.dependents if safeguard else ())):
+    if safeguard is None:
+        return
+    for name in sorted(run.safeguards.tied.intersection(safeguard.dependents)):
         trip, vm = run.cluster.migration(name), run.cluster.vm(name)
         is_arriving = trip is not None and trip.phase in (Phase.SWITCHING, Phase.STOPPING)
-        if is_arriving or (vm is not None and vm.node == intent.target):
-            yield from filter(None, [plan_hold(run.cluster, name)])
+        has_arrived = vm is not None and vm.node == intent.target
+        if (is_arriving or has_arrived) and (hold := plan_hold(run.cluster, name)):
+            yield hold
 
 
 async def locate_bystanders(
@@ -129,7 +144,8 @@ async def locate_bystanders(
     """Let the migrations of held VMs end, and have Pacemaker probe where these run."""
     for hold in recorded_holds(run.entry):
         late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
-        if (trip := (late.source, late.target) if late else hold.migration) is None:
+        trip = (late.source, late.target) if late else hold.migration
+        if trip is None:
             continue
         what = f"the end of the migration of {hold.resource}"
         vm = await run.until_vm(
@@ -137,18 +153,22 @@ async def locate_bystanders(
         )
         source, target = trip
         theirs = replace(intent, vm=vm.id, source=source, target=target, calls=calls(vm))
-        await locate_guest(run, theirs, fenced_before, ends=False)
+        await locate_guest(run, theirs, fenced_before, aborts_job=False)
 
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
     """End each hold whose end endangers no guest, and wait for the migrations that follow."""
     if remaining_holds(run):  # Pacemaker starts nothing before that
         await run.until(_is_all_fenced, within_s=FENCED_WITHIN_S)
-    while any([await _end_hold(run, intent, hold) for hold in remaining_holds(run)]):
-        pass
+    while True:  # The end of one hold may make that of another harmless.
+        have_ended = [await _end_hold(run, intent, hold) for hold in remaining_holds(run)]
+        if not any(have_ended):
+            return
 
 
 async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
+    """End one hold unless that endangers a guest, and wait for what Pacemaker then does. Return
+    whether it has ended."""
     actions: Sequence[Action] = ()
 
     async def simulate() -> Sequence[Action]:
@@ -170,8 +190,8 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 
 
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
-    """Raises `WorkflowFailed`, which names what is left in maintenance. `problem`: why the rescued
-    VM is, too."""
+    """Close the entry and raise `WorkflowFailed` if a bystander is still in maintenance mode.
+    `problem`: why the rescued VM is, too."""
     holds = remaining_holds(run)
     if not holds:
         return
@@ -190,14 +210,17 @@ def advise_recovery(vm: str) -> str:
 
 
 def remaining_holds(run: Run) -> list[Hold]:
+    """Return the holds of this rescue that are still in force."""
     return [hold for hold in recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)]
 
 
 def _is_all_fenced(cluster: Cluster) -> bool:
+    """Return whether no node waits to be fenced."""
     return not any(node.unclean for node in cluster.nodes)
 
 
 def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
+    """Return whether vmferry's hold has ended. A colleague's maintenance mode does not count."""
     resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
     value = resource.own_maintenance if resource else None
     if value != "true":
@@ -207,6 +230,9 @@ def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
     return not is_recorded and run.entry.intent.run is not None
 
 
-def _unconfirmed_stops(cluster: Cluster, intent: RescueIntent, actions: Sequence[Action]) -> str:
+def _name_unconfirmed_stops(
+    cluster: Cluster, intent: RescueIntent, actions: Sequence[Action]
+) -> str:
+    """Name the other guests that these actions would stop without consent; empty if none."""
     allowed = {intent.vm, *intent.confirmed}
     return ", ".join(vm for vm in stopped_guests(cluster, actions) if vm not in allowed)

@@ -26,7 +26,7 @@ from backends.operations.sending.run import Run, start_run
 from backends.operations.states import require_vm
 
 MIGRATION_OUT = "Outgoing migration"
-NONE = "None"
+NO_JOB = "None"
 NO_DOMAIN = "failed to get domain"
 """What virsh prints if the domain is not on that node."""
 ASK_AGAIN_S = 1.0
@@ -39,11 +39,12 @@ _LINE = re.compile(r"^(Job type|Operation|Data remaining):\s*(.*?)\s*$", re.MULT
 
 
 class Job(Struct, frozen=True):
-    """`kind`: the name that `virsh domjobinfo` gives it; `None` if there was no answer, and `error`
-    says why."""
+    """What libvirt is doing with a domain, according to `virsh domjobinfo`."""
 
     kind: str | None
+    """The name of the operation, or `NO_JOB`. `None` if there was no answer."""
     error: str = ""
+    """Why there was no answer."""
     remaining: str | None = None
     """The data that is still to be sent, such as `1.5 GiB`."""
 
@@ -61,8 +62,8 @@ async def ask_job(backend: Backend, node: str, domain: str) -> Job:
     if not output.ok or "Job type" not in found:
         said = " ".join(output.stderr.split())
         return Job(None, said or f"virsh exited with {output.exit_status}")
-    if found["Job type"] == NONE:
-        return Job(NONE)
+    if found["Job type"] == NO_JOB:
+        return Job(NO_JOB)
     return Job(found.get("Operation", MIGRATION_OUT), remaining=found.get("Data remaining"))
 
 
@@ -84,7 +85,8 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
 async def end_copy(run: Run, vm: VM, source: str) -> None:
     """Abort the migration out of `source` as soon as libvirt has begun it, and again until it has
     ended. Raises `WorkflowFailed` if the migration is still pending long after its timeout."""
-    run, said, said_at = run.about(vm.id), "", 0.0
+    run = run.about(vm.id)
+    said, said_at = "", 0.0
     end = time.monotonic() + (vm.migrate_to_timeout_s or 0) + run.backend.limit_s(OVERDUE_S)
     was_seen = was_accepted = False
 
@@ -106,7 +108,7 @@ async def end_copy(run: Run, vm: VM, source: str) -> None:
         elif was_accepted or (was_seen and job.kind is not None):
             return  # Pacemaker has yet to notice the end.
         else:
-            text, now = _waiting(vm, source, job), time.monotonic()
+            text, now = _explain_wait(vm, source, job), time.monotonic()
             if text != said or now > said_at + REPORT_EVERY_S:
                 run.say(Stage.ABORTING, text)
                 said, said_at = text, now
@@ -126,10 +128,11 @@ async def abort_job(run: Run, vm: VM, source: str) -> bool:
     return True
 
 
-def _waiting(vm: VM, source: str, job: Job) -> str:
+def _explain_wait(vm: VM, source: str, job: Job) -> str:
+    """Say why the migration cannot be aborted yet."""
     if job.kind is None:
         return f"libvirt on {source} does not answer; trying again: {job.error}"
-    if job.kind == NONE:
+    if job.kind == NO_JOB:
         return f"libvirt has not started the migration of {vm.id} yet"
     return (
         f"{source} has another job on {vm.id} ({job.kind}), which vmferry does not touch: waiting"

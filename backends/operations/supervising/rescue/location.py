@@ -10,7 +10,7 @@ from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
+from backends.model.cluster import LOST, VM, Cluster, Fencing, Node, NodeState
 from backends.model.cluster_shell import ClusterShell, in_shell
 from backends.model.commands import history_commands
 from backends.model.commands.power_commands import confirm_fencing
@@ -56,60 +56,52 @@ async def require_maintenance(backend: Backend, vm: str) -> None:
 
 
 async def locate_guest(
-    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], *, ends: bool
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], *, aborts_job: bool
 ) -> None:
     """Have Pacemaker probe where the guest of `intent` runs, because its record may be wrong.
 
     After a failed `migrate_to`, Pacemaker considers the VM active on both nodes. After one that
     succeeded in maintenance, it considers the VM stopped if the VM was on the target before
     (2.1.5). Also, libvirt's job may outlast the operation that timed out. Until that job has ended,
-    the domain exists on both nodes, and nobody knows where the guest will stay. `ends`: end the
-    job.
+    the domain exists on both nodes, and nobody knows where the guest will stay.
+    `aborts_job`: end that job, rather than wait for it.
 
     A guest that is found nowhere may be started only if no node is in doubt. `fenced_before`: the
     fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
     vm, backend, run = intent.vm, run.backend, run.about(intent.vm)
-    await _finish_job(run, intent, ends=ends)
+    await _finish_leftover_job(run, intent, aborts_job=aborts_job)
     began = time.monotonic()
     places: tuple[str, ...] | None = None
     while time.monotonic() < began + ENDED_WITHIN_S:
-        if leaving := _leaving(backend):
-            run.say(Stage.PROBING, f"waiting until {leaving} has left the cluster")
-            await run.until_vm(
-                vm,
-                lambda _: not _leaving(backend),
-                f"{leaving} to leave the cluster",
-                within_s=ENDED_WITHIN_S,
-            )
-        await require_maintenance(backend, vm)
-        if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
-            raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
-        if (found := await _look_anew(run, intent)) is None:
-            continue
-        # For a node where Pacemaker does not probe, the history shows the past, not the present.
-        seen = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
-        if any(op.node in seen and op.task in MIGRATION_TASKS for op in found.history):
+        await _prepare_probe(run, vm)
+        found = await _probe_again(run, intent)
+        if found is None:
+            continue  # A node was lost during the probe.
+        if _has_migration_in_history(backend.cluster, found):
             # It ended only after the history had been deleted. With that in its history, Pacemaker
             # would restart the guest instead of migrating it live.
             run.say(Stage.PROBING, "the migration has only just ended: looking again")
             continue
-        before, places = places, tuple(node for node in found.nodes if node in seen)
-        if len(places) == 1 and places == found.nodes:
-            return
-        doubt = () if len(places) > 1 else await nodes_in_doubt(backend, intent, fenced_before)
-        # To start a guest that still runs somewhere would corrupt its disks. So it must be found
-        # nowhere twice in a row.
-        if not doubt and (len(places) == 1 or before == places == ()):
-            return
-        if doubt and time.monotonic() > began + _patience_s(backend.cluster, doubt):
-            raise _in_doubt(vm, doubt, backend.cluster.shell)
-        if doubt:
-            text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
-            run.say(Stage.PROBING, text)
+        previous_places = places
+        places = _list_probed_places(backend.cluster, found)
         if len(places) > 1:
             run.say(Stage.PROBING, f"its domain still exists on {all_of(places)}: waiting")
-            await _finish_job(run, replace(intent, source=intent.source or places[0]), ends=ends)
+            with_source = replace(intent, source=intent.source or places[0])
+            await _finish_leftover_job(run, with_source, aborts_job=aborts_job)
+        elif places and places == found.nodes:
+            return  # It runs on one node, and Pacemaker suspects it on no other.
+        elif doubt := await nodes_in_doubt(backend, intent, fenced_before):
+            if time.monotonic() > began + _choose_patience_s(backend.cluster, doubt):
+                raise _explain_doubt(vm, doubt, backend.cluster.shell)
+            text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
+            run.say(Stage.PROBING, text)
+        elif places:
+            return  # It runs on one node, and is proven absent from those without a probe.
+        elif previous_places == ():
+            # To start a guest that still runs somewhere would corrupt its disks. So it must be
+            # found nowhere twice in a row.
+            return
         await asyncio.sleep(LOOK_AGAIN_S)
     where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
     raise WorkflowFailed(
@@ -118,13 +110,47 @@ async def locate_guest(
     )
 
 
-async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
+async def _prepare_probe(run: Run, vm: str) -> None:
+    """Wait until no node is shutting down. Raises `MaintenanceEnded` or `WorkflowFailed` if a probe
+    could then restart the guest."""
+    backend = run.backend
+    if leaving := _name_leaving_nodes(backend):
+        run.say(Stage.PROBING, f"waiting until {leaving} has left the cluster")
+        await run.until_vm(
+            vm,
+            lambda _: not _name_leaving_nodes(backend),
+            f"{leaving} to leave the cluster",
+            within_s=ENDED_WITHIN_S,
+        )
+    await require_maintenance(backend, vm)
+    if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
+        raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
+
+
+def _list_probed_nodes(cluster: Cluster) -> set[str]:
+    """Return the nodes where Pacemaker probes. For the others, the history shows only the past."""
+    return {node.name for node in cluster.nodes if can_be_probed(node)}
+
+
+def _list_probed_places(cluster: Cluster, vm: VM) -> tuple[str, ...]:
+    """Return the nodes on which a probe has found the VM active."""
+    probed = _list_probed_nodes(cluster)
+    return tuple(node for node in vm.nodes if node in probed)
+
+
+def _has_migration_in_history(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM's history shows a migration on a node that has just been probed."""
+    probed = _list_probed_nodes(cluster)
+    return any(op.node in probed and op.task in MIGRATION_TASKS for op in vm.history)
+
+
+async def _finish_leftover_job(run: Run, intent: RescueIntent, *, aborts_job: bool) -> None:
     """Wait for the end of a migration job of libvirt that has outlasted `migrate_to`.
 
-    The job is aborted if `ends`, if its target is lost, or after `ENDED_WITHIN_S`. Raises
+    The job is aborted if `aborts_job`, if its target is lost, or after `ENDED_WITHIN_S`. Raises
     `WorkflowFailed` if it survives the abort and may still arrive, and `MaintenanceEnded`.
     """
-    began = due_at = time.monotonic()
+    began = report_at = time.monotonic()
     aborted_at: float | None = None
     is_abort_accepted = False
     while (source := run.cluster.node(intent.source or "")) and source.state not in LOST:
@@ -135,32 +161,43 @@ async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
         await require_maintenance(run.backend, vm.id)
         target, now = run.cluster.node(intent.target or ""), time.monotonic()
         what = f"libvirt on {source.name} still has a migration job for {vm.id}"
-        may_hang = target is not None and target.state not in LOST
-        limit_s = run.backend.limit_s(ABORTED_WITHIN_S) + may_hang * DISK_TIMEOUT_S
-        if aborted_at is not None and now > aborted_at + limit_s:
-            fix = f"restart libvirt on {source.name}, which leaves its guests running"
-            if may_hang:
-                fix = f"check whether QEMU on {intent.target} waits for a disk; otherwise {fix}"
-            if target is None or target.state is not NodeState.OFFLINE:
-                raise WorkflowFailed(
-                    f"{vm.id} stays in maintenance mode: {what}, in spite of an abort",
-                    fix=f"{fix}; then run `vmferry abort {vm.id}`",
-                )
-            run.say(Stage.ABORTING, f"{what}. Before the next migration, {fix}")
+        if aborted_at is not None and now > aborted_at + _choose_abort_limit_s(run, target):
+            _report_surviving_job(run, vm.id, source.name, target, what)
             return
-        if now >= due_at:
-            due_at = now + REPORT_EVERY_S
+        if now >= report_at:
+            report_at = now + REPORT_EVERY_S
             run.say(Stage.FOLLOWING, f"{what}: {job.remaining} left" if job.remaining else what)
-        is_futile = (
-            target is not None and not can_be_probed(target)
-        ) or now > began + ENDED_WITHIN_S
-        if not is_abort_accepted and (ends or is_futile):
+        is_target_gone = target is not None and not can_be_probed(target)
+        is_overdue = now > began + ENDED_WITHIN_S
+        if not is_abort_accepted and (aborts_job or is_target_gone or is_overdue):
             aborted_at = aborted_at or now
             is_abort_accepted = await abort_job(run, vm, source.name)
         await asyncio.sleep(LOOK_AGAIN_S)
 
 
-def _patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
+def _choose_abort_limit_s(run: Run, target: Node | None) -> float:
+    """Return for how long a job may survive its abort: longer if the target may wait for a disk."""
+    limit_s = run.backend.limit_s(ABORTED_WITHIN_S)
+    if target is not None and target.state not in LOST:
+        return limit_s + DISK_TIMEOUT_S
+    return limit_s
+
+
+def _report_surviving_job(run: Run, vm: str, source: str, target: Node | None, what: str) -> None:
+    """Tell the operator how to get rid of a job that no abort ends. Raises `WorkflowFailed` unless
+    the target is offline, since the guest might still arrive there."""
+    fix = f"restart libvirt on {source}, which leaves its guests running"
+    if target is not None and target.state not in LOST:
+        fix = f"check whether QEMU on {target.name} waits for a disk; otherwise {fix}"
+    if target is None or target.state is not NodeState.OFFLINE:
+        raise WorkflowFailed(
+            f"{vm} stays in maintenance mode: {what}, in spite of an abort",
+            fix=f"{fix}; then run `vmferry abort {vm}`",
+        )
+    run.say(Stage.ABORTING, f"{what}. Before the next migration, {fix}")
+
+
+def _choose_patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
     """Return how long to wait for proof. Fencing takes its time, but a node that left the cluster
     cleanly will not be fenced."""
     lost = (cluster.node(name) for name in nodes)
@@ -168,7 +205,8 @@ def _patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
     return FENCED_WITHIN_S if is_unclean else PROBED_WITHIN_S
 
 
-def _in_doubt(vm: str, nodes: Collection[str], shell: ClusterShell | None) -> WorkflowFailed:
+def _explain_doubt(vm: str, nodes: Collection[str], shell: ClusterShell | None) -> WorkflowFailed:
+    """Return the error for a guest that may still run on these nodes, where nothing probes it."""
     names = all_of(nodes)
     confirm = " and ".join(in_shell(str(confirm_fencing(node)), shell) for node in nodes)
     return WorkflowFailed(
@@ -219,7 +257,7 @@ async def finish_arrivals(run: Run) -> None:
     await run.until(has_none, within_s=PROBED_WITHIN_S)
 
 
-async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:
+async def _probe_again(run: Run, intent: RescueIntent) -> VM | None:
     """Probe the VM on every node that knows it, and return it when all have answered; `None`
     if one of them was lost meanwhile.
 
@@ -233,28 +271,28 @@ async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:
     for look in probe_commands(backend.cluster, known, nodes):
         await run.after_copy(look, Stage.PROBING)
 
-    def list_alive() -> set[str]:
-        return {node.name for node in backend.cluster.nodes if can_be_probed(node)}
+    asked = _list_probed_nodes(backend.cluster)
 
-    def probed(vm: VM) -> bool:
-        if not asked <= (alive := list_alive()):
-            return True
+    def is_probe_over(vm: VM) -> bool:
+        alive = _list_probed_nodes(backend.cluster)
+        if not asked <= alive:
+            return True  # A lost node will not answer.
         answered = {op.node for op in vm.history if operation_key(op) not in old}
         forgotten = not any(operation_key(op) in old for op in vm.history if op.node in alive)
         expected = (nodes & alive) - {*vm.settings.unprobed_nodes}
         return forgotten and bool(answered) and expected <= answered and not is_pending(vm)
 
     what = "Pacemaker to find out where it runs"
-    asked = list_alive()
-    found = await run.until_vm(known.id, probed, what, within_s=PROBED_WITHIN_S, idle=True)
-    return found if asked <= list_alive() else None
+    found = await run.until_vm(known.id, is_probe_over, what, within_s=PROBED_WITHIN_S, idle=True)
+    return found if asked <= _list_probed_nodes(backend.cluster) else None
 
 
-def _leaving(backend: Backend) -> str:
+def _name_leaving_nodes(backend: Backend) -> str:
     """Return the names of the nodes that are shutting down. They answer no probe."""
     nodes = backend.cluster.nodes
     return ", ".join(n.name for n in nodes if n.shutting_down and n.state not in LOST)
 
 
 def is_pending(vm: VM) -> bool:
+    """Return whether Pacemaker waits for the end of an operation on the VM."""
     return any(operation.pending for operation in vm.history)

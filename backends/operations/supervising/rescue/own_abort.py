@@ -27,36 +27,59 @@ _LASTS_S = 300.0
 
 
 def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Explanation:
-    """The explanation, or that of the abort if the event is only what that has left behind."""
+    """Return the explanation of `vmferry why`, corrected by what this user's journal says about an
+    abort, a guard or a recovery of the VM."""
     event = found.event
-    if found.outage is not None or (event is not None and not _is_trace(event, found.subject)):
+    if found.outage is not None or (
+        event is not None and not _is_trace_of_rescue(event, found.subject)
+    ):
         return found
-    for intent, lines in journal.finished_entries(cluster):
-        changed = any(isinstance(line, Note) and line.command for line in lines)
-        if not (changed and isinstance(intent, RescueIntent) and intent.vm == found.subject):
-            continue
-        if intent.kind in _ABORTS:
-            near = event is None or abs(event.at - intent.at) <= _LASTS_S
-            return _of_abort(found, intent, cluster) if near else found
-        if intent.kind in _RESCUED:
-            if event is None or not event.kind.startswith(_FAILED) or not _runs(cluster, intent.vm):
-                return found
-            earliest = event.at - (_LASTS_S if intent.kind == RescueMode.GUARD else 0.0)
-            told = replace(found, summary=f"{found.summary}. {_RESCUED[intent.kind]}")
-            return told if intent.at >= earliest else found
+    intent = _find_last_rescue(journal, cluster, found.subject)
+    if intent is None:
+        return found
+    if intent.kind not in _ABORTS:
+        return _mention_rescue(found, intent, cluster)
+    if event is None or abs(event.at - intent.at) <= _LASTS_S:
+        return _explain_abort(found, intent, cluster)
     return found
 
 
-def _runs(cluster: Cluster, name: str) -> bool:
+def _find_last_rescue(journal: Journal, cluster: Cluster, vm: str) -> RescueIntent | None:
+    """Return this user's last finished rescue of the VM that has sent a command."""
+    for intent, lines in journal.finished_entries(cluster):
+        if not isinstance(intent, RescueIntent) or intent.vm != vm:
+            continue
+        has_sent = any(isinstance(line, Note) and line.command for line in lines)
+        if has_sent and intent.kind in (*_ABORTS, *_RESCUED):
+            return intent
+    return None
+
+
+def _mention_rescue(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
+    """Add to the explanation of a failed migration that this guard or recovery saved the guest."""
+    event = found.event
+    if event is None or not event.kind.startswith(_FAILED) or not _is_running(cluster, intent.vm):
+        return found
+    # A guard begins before the failure, a recovery after it.
+    earliest = event.at - _LASTS_S if intent.kind == RescueMode.GUARD else event.at
+    if intent.at < earliest:
+        return found
+    return replace(found, summary=f"{found.summary}. {_RESCUED[intent.kind]}")
+
+
+def _is_running(cluster: Cluster, name: str) -> bool:
+    """Return whether the VM exists, and is running."""
     vm = cluster.vm(name)
     return vm is not None and vm.state is VMState.RUNNING
 
 
-def _is_trace(event: Entry, vm: str) -> bool:
+def _is_trace_of_rescue(event: Entry, vm: str) -> bool:
+    """Return whether a rescue of this VM would leave such an event behind."""
     return event.vm == vm and (event.kind in _TRACES or event.kind.startswith(_FAILED))
 
 
-def _of_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
+def _explain_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
+    """Return an explanation whose only event is the operator's abort."""
     vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
     text = f"you aborted {what}: its guest was not restarted"
     if vm is not None and vm.node == intent.target:

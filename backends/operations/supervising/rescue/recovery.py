@@ -25,7 +25,7 @@ from backends.operations.states import is_calm, require_node, require_vm, settle
 from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
-from backends.operations.supervising.rescue.run import list_causes, rescue, steps
+from backends.operations.supervising.rescue.run import list_causes, list_rescue_commands, rescue
 
 
 def is_protected(journal: Journal, cluster: Cluster, vm: str) -> bool:
@@ -37,8 +37,8 @@ def is_protected(journal: Journal, cluster: Cluster, vm: str) -> bool:
 
 
 def blocking_migration(vm: VM) -> Operation | None:
-    """The `migrate_to` of the migration whose failure blocks the VM. In maintenance, somebody is
-    already taking care of it."""
+    """Return the `migrate_to` of the migration whose failure blocks the VM. `None` in maintenance
+    mode too, where somebody is already taking care of it."""
     return failed_migration(vm) if vm.state is VMState.BLOCKED and not vm.maintenance else None
 
 
@@ -46,14 +46,12 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     """Hand the blocked VM back to Pacemaker. Returns the error for the operator, which has the
     state of the guest, then one cause. `run`: with the entry that has moved it."""
     backend, run = run.backend, run.about(vm.id).allowing(())
-    reason = f" ({cite(failed.exit_reason, vm.id)})" if failed.exit_reason else ""
-    what = f"the migration of {vm.id} to {failed.target} failed{reason}"
-    if failed.succeeded and runs_on_after_failure(vm) == failed.target:
-        what = f"{vm.id} reached {failed.target}, but its health check failed"
+    what = _describe_failure(vm, failed)
     why = f"`vmferry why {vm.id}` shows the cause"
     run.say(Stage.GUARDING, f"{what}: recovering it")
 
     def report_step(progress: Progress) -> None:
+        """Pass on a report of the rescue, whose end is not the end of the operation."""
         is_last = progress.stage is Stage.DONE
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
@@ -61,6 +59,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     is_anchored = False
 
     async def hand_back() -> None:
+        """Make sure that the VM stays where its guest runs, and clear its failure."""
         nonlocal is_anchored
         now = require_vm(backend.cluster, vm.id)
         may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
@@ -79,6 +78,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         try:
             await hand_back()
         except Refused:
+            # What Pacemaker does about another failure may have looked like an effect of this.
             await backend.refresh()
             await run.until(is_calm, within_s=FENCED_WITHIN_S)
             await hand_back()
@@ -92,16 +92,25 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         if died:
             what = f"{what}, and its guest has died"
         return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why)
-    if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
+    now = require_vm(backend.cluster, vm.id)
+    if blocking_migration(now) is not None:
         return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
     return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
+
+
+def _describe_failure(vm: VM, failed: Operation) -> str:
+    """Say what has failed: the migration, or the check of the guest on its target."""
+    if failed.succeeded and runs_on_after_failure(vm) == failed.target:
+        return f"{vm.id} reached {failed.target}, but its health check failed"
+    reason = f" ({cite(failed.exit_reason, vm.id)})" if failed.exit_reason else ""
+    return f"the migration of {vm.id} to {failed.target} failed{reason}"
 
 
 async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     """Return the command that keeps the recovered VM on its source; `None` if it stays anyway, or
     has to follow a companion by a second migration. Raises `Refused` if no command keeps it."""
     backend, cluster = run.backend, run.cluster
-    recovery = steps(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
+    recovery = list_rescue_commands(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 
     def leaves(action: Action) -> bool:
         return action.resource == vm.id and action.target != source
@@ -122,18 +131,10 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
     """Yield the commands that revert a standby or a ban which this operation has set."""
-    cluster = run.cluster
-    node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
-    lift_ban = replace(
-        constraint_commands.clear_move(vm, source), purpose=f"lift its ban from {source}"
-    )
-    for is_in_force, cause, anchor in (
-        (
-            node.standby,
-            node_commands.standby(source, on=True),
-            node_commands.delete_standby(source),
-        ),
-        (any(ban.node == source for ban in bans), constraint_commands.ban(vm, source), lift_ban),
-    ):
-        if is_in_force and run.has_sent(cause):
-            yield anchor
+    is_in_standby = require_node(run.cluster, source).standby
+    is_banned = any(each.node == source for each in require_vm(run.cluster, vm).constraints)
+    if is_in_standby and run.has_sent(node_commands.standby(source, on=True)):
+        yield node_commands.delete_standby(source)
+    if is_banned and run.has_sent(constraint_commands.ban(vm, source)):
+        lift_ban = constraint_commands.clear_move(vm, source)
+        yield replace(lift_ban, purpose=f"lift its ban from {source}")

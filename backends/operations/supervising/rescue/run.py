@@ -27,6 +27,7 @@ from backends.model.cluster import (
     Cluster,
     Constraint,
     ConstraintKind,
+    Migration,
     NodeState,
     Phase,
     VMState,
@@ -73,7 +74,7 @@ Causes = tuple[Constraint, ...] | None
 """See `RescueIntent.earlier` and `RescueIntent.shown`. Without both, `plan_rescue` chooses."""
 
 
-def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
+def objection(backend: Backend, vm: VM, mode: RescueMode) -> str | None:
     """Return why the VM cannot be rescued in this mode now; `None` if it can."""
     cluster = backend.cluster
     migration = cluster.migration(vm.id)
@@ -83,28 +84,36 @@ def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
         return "Pacemaker does not answer on any node"
     if any(each.resource == vm.id and each.is_of_release for each in cluster.records):
         return f"{vm.id} is half removed from the cluster: `vmferry release {vm.id}` finishes that"
-    if way is RescueMode.RECOVER:
+    if mode is RescueMode.RECOVER:
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
         is_due = failed or is_left_in_maintenance(cluster, vm)
-        return _unmet(cluster, vm, way) if is_due else f"{vm.id} {state_text(vm)}"
+        return _find_unmet_need(cluster, vm, mode) if is_due else f"{vm.id} {state_text(vm)}"
     if migration is None:
         return f"{vm.id} is not being migrated"
+    return _why_wrong_moment(cluster, vm, migration, mode) or _find_unmet_need(cluster, vm, mode)
+
+
+def _why_wrong_moment(
+    cluster: Cluster, vm: VM, migration: Migration, mode: RescueMode
+) -> str | None:
+    """Return why it is too early, too late or in vain to abort or guard this migration."""
     if migration.phase in (Phase.REQUESTED, Phase.WAITING):
         return f"the migration of {vm.id} has not started yet: abort it once it has"
     if migration.phase is not Phase.COPYING:
         return f"the guest has already switched over ({migration.phase.value}): let it finish"
     source = cluster.node(migration.source)
-    ends = way in (RescueMode.ABORT, RescueMode.CUT)
-    if ends and source is not None and source.state is NodeState.STANDBY:
+    is_abort = mode in (RescueMode.ABORT, RescueMode.CUT)
+    if is_abort and source is not None and source.state is NodeState.STANDBY:
         return (
             f"{source.name} is in standby: Pacemaker would migrate {vm.id} again at once; "
             f"let it arrive, then run `vmferry unstandby {source.name}` and move it back"
         )
-    return _unmet(cluster, vm, way)
+    return None
 
 
-def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
-    return next(map(str, unmet(cluster, vm, Workflow(way.value))), None)
+def _find_unmet_need(cluster: Cluster, vm: VM, mode: RescueMode) -> str | None:
+    """Return the first requirement of this kind of rescue that the VM or the cluster lacks."""
+    return next(map(str, unmet(cluster, vm, Workflow(mode.value))), None)
 
 
 def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
@@ -127,25 +136,33 @@ def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
     )
 
 
-def effective_mode(journal: Journal, cluster: Cluster, vm: VM, way: RescueMode) -> RescueMode:
+def effective_mode(journal: Journal, cluster: Cluster, vm: VM, mode: RescueMode) -> RescueMode:
     """Return the mode that fits the VM's state. Aborting a guarded VM only ends the migration
     (`CUT`), because the guard ends the maintenance mode. An abandoned VM is recovered."""
-    if way is RescueMode.ABORT and is_left_in_maintenance(cluster, vm):
+    if mode is not RescueMode.ABORT:
+        return mode
+    if is_left_in_maintenance(cluster, vm):
         return RescueMode.RECOVER
-    return RescueMode.CUT if way is RescueMode.ABORT and is_guarded(journal, cluster, vm) else way
+    if is_guarded(journal, cluster, vm):
+        return RescueMode.CUT
+    return mode
 
 
-def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
+def make_intent(cluster: Cluster, vm: VM, mode: RescueMode) -> RescueIntent:
     """Build the intent of a rescue. The VM keeps its constraints unless it has a migration, a
     failed migration or the record of a move."""
     migration, failed = cluster.migration(vm.id), failed_migration(vm)
-    moves = (each.prefers for each in cluster.records if each.resource == vm.id and each.prefers)
-    source, target = (failed.node, failed.target) if failed else (vm.node, next(moves, None))
+    source: str | None
     if migration is not None:
         source, target = migration.source, migration.target
+    elif failed is not None:
+        source, target = failed.node, failed.target
+    else:
+        moves = (r.prefers for r in cluster.records if r.resource == vm.id and r.prefers)
+        source, target = vm.node, next(moves, None)
     guard = find_guard(cluster, vm.id)
     return RescueIntent(
-        kind=way.value,
+        kind=mode.value,
         vm=vm.id,
         source=source,
         target=target,
@@ -170,21 +187,21 @@ def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
     return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
 
 
-def steps(
+def list_rescue_commands(
     cluster: Cluster,
     vm: VM,
-    way: RescueMode,
+    mode: RescueMode,
     holds: Sequence[Hold] = (),
     earlier: Causes = None,
     shown: Causes = None,
 ) -> tuple[Command, ...]:
     """Return the commands that will be sent, in order, to be shown to the operator."""
-    intent = replace(make_intent(cluster, vm, way), earlier=earlier, shown=shown)
+    intent = replace(make_intent(cluster, vm, mode), earlier=earlier, shown=shown)
     abort = guest_commands.abort_job(vm.domain or vm.id, intent.source or "")
-    if way is RescueMode.CUT:
+    if mode is RescueMode.CUT:
         return (abort,)
     inner = (
-        *([abort] if way is RescueMode.ABORT else ()),
+        *([abort] if mode is RescueMode.ABORT else ()),
         *skip_due_stops(cluster),
         *list_clearing(intent, cluster),
         *probe_commands(cluster, vm),
@@ -198,18 +215,23 @@ def steps(
 
 
 class RescuePlan(Struct, frozen=True):
+    """The commands of a rescue, and their effect on other resources."""
+
     commands: tuple[Command, ...]
     actions: tuple[Action, ...] = ()
     """What Pacemaker would do to other resources, meanwhile or afterwards."""
     stopped: tuple[str, ...] = ()
     """The other VMs whose guests it would stop, such as those that had made room for this one."""
     held: tuple[Hold, ...] = ()
+    """The other resources that are in maintenance mode meanwhile."""
     objection: str | None = None
+    """Why the rescue would be in vain."""
     shown: Causes = None
+    """The only constraints that it may remove."""
 
 
 async def plan_rescue(
-    backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None, shown: Causes = None
+    backend: Backend, vm: VM, mode: RescueMode, earlier: Causes = None, shown: Causes = None
 ) -> RescuePlan:
     """Return the commands of a rescue, with those that keep bystanders running, and what they
     cause.
@@ -218,34 +240,51 @@ async def plan_rescue(
     """
     cluster = backend.cluster
     if earlier is None and shown is None:
-        shown = list_removable(make_intent(cluster, vm, way), cluster)
-    plain = steps(cluster, vm, way, earlier=earlier, shown=shown)
-    if way is RescueMode.CUT:
+        shown = list_removable(make_intent(cluster, vm, mode), cluster)
+    plain = list_rescue_commands(cluster, vm, mode, earlier=earlier, shown=shown)
+    if mode is RescueMode.CUT:
         return RescuePlan(plain)
-    diverted = await find_diverted(backend, vm.id, plain) if way is not RescueMode.GUARD else ()
-    diverted = tuple(each for each in diverted if each.migration or way is RescueMode.ABORT)
+    diverted: Sequence[Hold] = ()
+    if mode is not RescueMode.GUARD:
+        diverted = await find_diverted(backend, vm.id, plain)
+    if mode is RescueMode.RECOVER:
+        diverted = [hold for hold in diverted if hold.migration]
 
     def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
-        return steps(cluster, vm, way, [*dict.fromkeys((*diverted, *holds))], earlier, shown)
+        return list_rescue_commands(
+            cluster, vm, mode, [*dict.fromkeys((*diverted, *holds))], earlier, shown
+        )
 
     bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)
     sent = commands_with(bystanders.holds)
     others = tuple(action for action in bystanders.actions if action.resource != vm.id)
+    own = [action for action in bystanders.actions if action.resource == vm.id]
+    is_futile = mode is RescueMode.ABORT and bool(own)
+    return RescuePlan(
+        commands=sent,
+        actions=others,
+        stopped=_list_stopped_bystanders(cluster, vm.id, others, diverted),
+        held=(*find_holds(cluster, vm.id), *diverted, *bystanders.holds),
+        objection=_explain_futile_abort(vm, own) if is_futile else None,
+        shown=shown,
+    )
+
+
+def _list_stopped_bystanders(
+    cluster: Cluster, rescued: str, actions: Sequence[Action], diverted: Sequence[Hold]
+) -> tuple[str, ...]:
+    """Return the other VMs whose guests a rescue with these actions and holds may stop."""
     # One that is still shutting down may have begun its start before it is held.
     restarting = (hold.resource for hold in diverted if hold.migration is None)
     racing = (name for name in restarting if require_vm(cluster, name).nodes)
-    names = dict.fromkeys((*stopped_guests(cluster, others), *racing))
-    stopped = tuple(name for name in names if name != vm.id)
-    own = [action for action in bystanders.actions if action.resource == vm.id]
-    reason = _explain_futile_abort(vm, own) if own and way is RescueMode.ABORT else None
-    held = (*find_holds(cluster, vm.id), *diverted, *bystanders.holds)
-    return RescuePlan(sent, others, stopped, held, reason, shown)
+    names = dict.fromkeys((*stopped_guests(cluster, actions), *racing))
+    return tuple(name for name in names if name != rescued)
 
 
 async def rescue(
     run: Run,
     vm_id: str,
-    way: RescueMode,
+    mode: RescueMode,
     confirmed: Collection[str] = (),
     *,
     keep: bool = False,
@@ -261,39 +300,67 @@ async def rescue(
     """
     backend, run = run.backend, run.about(vm_id)
     vm = require_vm(await backend.wait_for_answer(), vm_id)
-    way = effective_mode(run.journal, run.cluster, vm, way)
-    if reason := objection(backend, vm, way):
+    mode = effective_mode(run.journal, run.cluster, vm, mode)
+    if reason := objection(backend, vm, mode):
         raise Refused(reason)
-    intent = make_intent(run.cluster, vm, way)
-    if Need.JOB in NEEDED[Workflow(way.value)]:
+    intent = make_intent(run.cluster, vm, mode)
+    if Need.JOB in NEEDED[Workflow(mode.value)]:
         await require_job_control(backend, vm, intent.source or "")
-    if way is RescueMode.CUT:
-        await _cut(run, vm, intent.source or "")
+    if mode is RescueMode.CUT:
+        await _abort_guarded_copy(run, vm, intent.source or "")
         return
     if is_guarded(run.journal, run.cluster, vm):
-        source = intent.source if way is RescueMode.RECOVER else None
-        if source and (await ask_job(backend, source, vm.domain or vm.id)).kind == MIGRATION_OUT:
-            # The job has outlasted `migrate_to`, and the guard waits for its end.
-            await abort_job(run, vm, source)
-            await _cut(run, vm, source)
-            return
-        guard = find_guard(run.cluster, vm_id)
-        raise Refused(
-            f"{vm_id} is already guarded{f' by {guard.by}' if guard else ''}, and stays in "
-            "maintenance mode until that has ended",
-            fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
-        )
+        await _help_other_guard(run, vm, intent)
+        return
+
     earlier = list_causes(run, vm) if unasked else ()
     try:
-        plan = await plan_rescue(backend, vm, way, earlier, shown)
+        plan = await plan_rescue(backend, vm, mode, earlier, shown)
     except TimedOut:
-        if way is not RescueMode.GUARD:
+        if mode is not RescueMode.GUARD:
             raise
-        plan = RescuePlan(
-            (resource_commands.hold(vm_id, vm_id),)
-        )  # each later step asks for itself
+        # A guard cannot wait for the scheduler. Each later step asks it again.
+        plan = RescuePlan((resource_commands.hold(vm_id, vm_id),))
+    _require_acceptable_plan(run.cluster, intent, plan, confirmed, shown)
+    await run.require_permission(plan.commands)
+
+    accepted = (*plan.stopped, vm_id) if vm_id in confirmed else plan.stopped
+    intent = replace(
+        intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier, shown=shown
+    )
+    with run.begin(intent) as part:
+        record_holds(part.entry, plan.held)
+        await finish_rescue(part, replace(intent, at=part.entry.intent.at))
+
+
+async def _help_other_guard(run: Run, vm: VM, intent: RescueIntent) -> None:
+    """Recover a VM that a running operation guards, by ending the job of libvirt that it waits for.
+    Raises `Refused` if there is no such job, or this is no recovery."""
+    if intent.kind == RescueMode.RECOVER and intent.source:
+        job = await ask_job(run.backend, intent.source, vm.domain or vm.id)
+        if job.kind == MIGRATION_OUT:  # It has outlasted `migrate_to`.
+            await abort_job(run, vm, intent.source)
+            await _abort_guarded_copy(run, vm, intent.source)
+            return
+    guard = find_guard(run.cluster, vm.id)
+    by_whom = f" by {guard.by}" if guard else ""
+    raise Refused(
+        f"{vm.id} is already guarded{by_whom}, and stays in maintenance mode until that has ended",
+        fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
+    )
+
+
+def _require_acceptable_plan(
+    cluster: Cluster,
+    intent: RescueIntent,
+    plan: RescuePlan,
+    confirmed: Collection[str],
+    shown: Causes,
+) -> None:
+    """Raise `Refused` if the rescue would be in vain, or stop a guest without consent."""
+    vm_id = intent.vm
     if plan.objection is not None:
-        removable = list_removable(intent, run.cluster)
+        removable = list_removable(intent, cluster)
         if shown is not None and (new := [each.id for each in removable if each not in shown]):
             raise Refused(
                 f"somebody has set {', '.join(new)} since the plan, so {vm_id} would migrate again",
@@ -305,14 +372,6 @@ async def rescue(
             f"Pacemaker would stop {', '.join(unconfirmed)} because of it, which was not confirmed",
             fix="review the new plan; nothing was changed",
         )
-    await run.require_permission(plan.commands)
-    accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
-    intent = replace(
-        intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier, shown=shown
-    )
-    with run.begin(intent) as part:
-        record_holds(part.entry, plan.held)
-        await finish_rescue(part, replace(intent, at=part.entry.intent.at))
 
 
 def _explain_futile_abort(vm: VM, planned: Sequence[Action]) -> str:
@@ -324,7 +383,7 @@ def _explain_futile_abort(vm: VM, planned: Sequence[Action]) -> str:
     )
 
 
-async def _cut(run: Run, vm: VM, source: str) -> None:
+async def _abort_guarded_copy(run: Run, vm: VM, source: str) -> None:
     """End the memory copy of a guarded VM, and wait until its guard has ended the maintenance. This
     is a single command, so it has no journal entry; the guard has one."""
     await end_copy(run, vm, source)
