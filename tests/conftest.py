@@ -2,12 +2,15 @@
 
 import gc
 import signal
+from collections.abc import Iterator
 from unittest.mock import patch
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 import support.virtual_clock  # noqa: F401  before anything that keeps a clock for itself
+from support.pacemaker.shared_cib import forbid_changes_of_shared_cibs
 from support.sizes import IS_QUICK, sized
 from tui.cli.startup import THRESHOLD
 
@@ -29,6 +32,13 @@ if IS_QUICK:
 gc.set_threshold(THRESHOLD)
 
 pytest_plugins = ["lab.fixture", "support.engine.tally", "release.plugin"]
+
+
+@pytest.fixture(autouse=True)
+def _unchanged_shared_cibs() -> Iterator[None]:
+    """Fail any test in which a reader changes the shared CIB: lxml has no read-only trees."""
+    with forbid_changes_of_shared_cibs():
+        yield
 
 
 def pytest_collection_finish() -> None:

@@ -29,8 +29,7 @@ from backends.model.findings import NO_ANSWER, Facts, ProbeResult, Report, State
 from backends.model.replace import replace
 from backends.model.replicas import Shortage
 from backends.model.text import with_label, with_reason
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse
+from backends.pacemaker.cib.shared import read_shared
 
 _FIRST = (PROCESSES, *boot.BOOT_PROBES)
 
@@ -84,7 +83,7 @@ async def _ask(backend: Backend, node: str, report: Report) -> Facts:
 
 
 def _managed_directories(cib: bytes) -> set[str]:
-    primitives = ResolvedConfig(parse(cib, "cibadmin")).primitives()
+    primitives = read_shared(cib).resolve().primitives()
     mounts = (each for each in primitives if each.agent.endswith(":Filesystem"))
     return {each.parameters().get("directory", "").rstrip("/") for each in mounts}
 

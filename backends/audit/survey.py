@@ -17,10 +17,9 @@ from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.replace import replace
 from backends.model.text import all_of, with_reason
 from backends.pacemaker.cib.fencing import fence_devices, fence_levels, is_sbd
-from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
 from backends.pacemaker.sbd import SBD, Sbd, parse_sbd, uses_sbd
-from backends.pacemaker.xml import parse
 
 _DEVICE_COUNT = re.compile(r"^(\d+|No) (fence )?devices? found", re.MULTILINE)
 
@@ -80,7 +79,7 @@ def find_late(facts: Facts, probes: Iterable[Probe]) -> Iterator[str]:
 
 
 def _read_fencing(cib: bytes) -> tuple[FenceSetup, bool]:
-    config = ResolvedConfig(parse(cib, "cibadmin"))
+    config = read_shared(cib).resolve()
     setup = FenceSetup(fence_devices(config), fence_levels(config))
     return setup, uses_sbd(config.options, (device.agent for device in setup.devices))
 

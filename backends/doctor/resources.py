@@ -10,21 +10,21 @@ from msgspec import Struct, field
 
 from backends.model.vm_settings import Options
 from backends.pacemaker.agents import KNOWN, Agents
-from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
+from backends.pacemaker.cib.dependencies import Dependencies
 from backends.pacemaker.cib.fencing import fence_levels
 from backends.pacemaker.cib.locations import (
     Restriction,
     favoured_nodes,
-    members_of,
     permanent_bans,
     read_restrictions,
 )
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.cib.vm_settings import own_operation, read_parameters
 from backends.pacemaker.config.options import allows_migration
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.releases import Release
-from backends.pacemaker.xml import parse, truth
+from backends.pacemaker.xml import truth
 
 
 class ConfiguredOperation(Struct, frozen=True):
@@ -142,9 +142,9 @@ def parse_configuration(
 ) -> CibResources:
     """Parse the output of `cibadmin --query`. `clock` is the time for its rules. Raises
     `BadAnswer`."""
-    root = parse(cib, "cibadmin")
-    configured = ResolvedConfig(root, clock)
-    members = members_of(root)
+    shared = read_shared(cib)
+    root, members = shared.root, shared.members
+    configured = shared.resolve(clock)
     resources = {resource.id: resource for resource in _resources(configured, agents)}
     services = {name for name, resource in resources.items() if not resource.is_vm}
     return CibResources(
@@ -152,7 +152,7 @@ def parse_configuration(
         release=configured.release,
         fences=configured.fences,
         resources=resources,
-        dependencies=read_dependencies(root, members),
+        dependencies=shared.dependencies,
         restrictions=tuple(read_restrictions(configured, members, services)),
         dependent=frozenset(_dependent(root, members)),
         fence_levels=fence_levels(configured),
@@ -168,7 +168,7 @@ def parse_configuration(
 def parse_vms(cib: bytes, vms: Collection[str], agents: Agents = KNOWN) -> CibResources:
     """Parse only the settings of these VMs and of what is no VM, which takes a fraction of the
     time. Raises `BadAnswer`."""
-    configured = ResolvedConfig(parse(cib, "cibadmin"))
+    configured = read_shared(cib).resolve()
     resources = _resources(configured, agents, vms)
     return CibResources(resources={resource.id: resource for resource in resources})
 

@@ -15,6 +15,7 @@ from backends.model.commands.constraint_commands import SET_CONSTRAINTS
 from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.plan import Command
 from backends.model.shell import TEMPORARY_DIRECTORY
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.xml import parse, truth
 
 ASK = (
@@ -56,7 +57,7 @@ _OPTIONS = _Element("cluster options", "configuration/crm_config")
 
 def in_use(cib: bytes) -> bool:
     """Whether ACLs are enabled, as far as this login sees the configuration."""
-    root = parse(cib, "cibadmin")
+    root = read_shared(cib).root
     options = root.iterfind("configuration/crm_config//nvpair")
     return any(each.get("name") == "enable-acl" and truth(each.get("value")) for each in options)
 

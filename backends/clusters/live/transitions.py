@@ -20,6 +20,7 @@ from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker.cib.agent_attributes import set_agent_attributes
 from backends.pacemaker.cib.arrivals import record_arrivals
 from backends.pacemaker.cib.edits import erase_history
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.scheduler.moves import (
     commands_request,
     has_succeeded,
@@ -175,7 +176,7 @@ class _Scheduler:
             raise BadAnswer("crm_simulate saved a CIB without a status section")
         root[:] = [*root.iterfind("configuration"), status]
         possible = [action for action in actions if not action.is_blocked]
-        set_agent_attributes(root, possible, parse(self._original, "cibadmin"))
+        set_agent_attributes(root, possible, read_shared(self._original).root)
         return etree.tostring(root)
 
 

@@ -9,7 +9,6 @@ node, and what must run with it or after it is stopped without waiting for the p
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import product
 
@@ -24,9 +23,7 @@ from backends.model.plan import Action, ActionKind, Command, drop_pending
 from backends.model.resources import ResourceKind
 from backends.model.text import some_of
 from backends.operations.checks.side_effects import predict_lasting_effects, predict_side_effects
-from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.xml import parse
+from backends.pacemaker.cib.shared import read_shared
 
 _MOST_ROUNDS = 4
 """Once a resource is held, the scheduler may move another one instead."""
@@ -137,10 +134,5 @@ async def warn_of_stopped_storage(
 
 
 def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    root = parse(cib, "cibadmin")
-    graph = read_dependencies(root, members_of(root))
-    dependents = defaultdict(list)
-    for name in sorted({*graph.orders, *graph.colocations}):
-        for needed in {*graph.ordered_after(name), *graph.colocated_with(name)} - {name}:
-            dependents[needed].append(name)
-    return {vm: tuple(dependents[vm]) for vm in vms}
+    dependents = read_shared(cib).dependents
+    return {vm: dependents.get(vm, ()) for vm in vms}

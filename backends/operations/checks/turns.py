@@ -20,9 +20,8 @@ from backends.backend import Backend
 from backends.model.commands import constraint_commands
 from backends.model.plan import Command
 from backends.model.text import all_of
-from backends.pacemaker.cib.dependencies import read_dependencies, read_ties
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.xml import parse
+from backends.pacemaker.cib.dependencies import read_ties
+from backends.pacemaker.cib.shared import read_shared
 
 
 class Companions(Struct, frozen=True):
@@ -56,13 +55,12 @@ async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
 def _read_companions(
     cib: bytes, migrating: Sequence[str], moved: set[str]
 ) -> tuple[Companions, ...]:
-    root, names = parse(cib, "cibadmin"), {*migrating}
-    members = members_of(root)
-    graph = read_dependencies(root, members)
+    shared, names = read_shared(cib), {*migrating}
+    graph = shared.dependencies
     earlier = {vm: graph.ordered_after(vm).keys() & names for vm in migrating}
     primaries = frozenset(one for vm in names for one in graph.colocated_with(vm) if one in names)
     firsts = {one for each in graph.orders.values() for one in each}
-    ties: list[Collection[str]] = [*_group(migrating, read_ties(root, members))]
+    ties: list[Collection[str]] = [*_group(migrating, read_ties(shared.root, shared.members))]
     if moved and names - moved.union(*(each for each in ties if moved.intersection(each))):
         ties = [names]  # one makes room, and no constraint tells for which
 

@@ -20,10 +20,8 @@ from backends.domain.parser import parse_domain
 from backends.model.cluster import LOST, Cluster
 from backends.model.findings import Probe, ProbeResult
 from backends.model.plan import Action, ActionKind, Transition
-from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse, truth
+from backends.pacemaker.cib.shared import read_shared
+from backends.pacemaker.xml import truth
 
 _AGENT = ":Filesystem"
 _VIRSH = ("virsh", "-c", "qemu:///system")
@@ -109,8 +107,8 @@ def _interrupt(action: Action, kill: Action | None) -> Action:
 
 
 def _read_mounts(cib: bytes, cluster: Cluster) -> dict[str, _Mount]:
-    config = ResolvedConfig(parse(cib, "cibadmin"))
-    dependencies = read_dependencies(config.root, members_of(config.root))
+    shared = read_shared(cib)
+    config, dependencies = shared.resolve(), shared.dependencies
     earlier = {vm.id: dependencies.ordered_after(vm.id) for vm in cluster.vms}
     return {
         primitive.id: _Mount(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from copy import deepcopy
 
 from lxml import etree
 from msgspec import Struct
@@ -10,9 +11,8 @@ from msgspec import Struct
 from backends.model.commands import cib_commands, constraint_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
-from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.xml import parse, primitives
+from backends.pacemaker.cib.shared import read_shared
+from backends.pacemaker.xml import primitives
 
 _NAMING = ("rsc", "with-rsc", "first", "then")
 
@@ -28,16 +28,13 @@ class Removal(Struct, frozen=True):
 
 def plan_removal(cib: bytes, name: str) -> Removal:
     """A group or a tag that would be empty goes too. Raises `Refused` and `BadAnswer`."""
-    root, unprobed = parse(cib, "cibadmin"), constraint_commands.unprobed_id(name)
+    shared = read_shared(cib)
+    root = deepcopy(shared.root)  # `_detach` changes it
+    unprobed = constraint_commands.unprobed_id(name)
     gone = _find_outermost(root, name)
     ids = {each.get("id", "") for each in gone.iter("*")} - {""}
     _require_unshared(root, gone, ids)
-    graph = read_dependencies(root, members_of(root))
-    dependents = tuple(
-        each
-        for each in sorted({*graph.orders, *graph.colocations})
-        if each != name and name in graph.ordered_after(each) | graph.colocated_with(each)
-    )
+    dependents = shared.dependents.get(name, ())
     tags = root.findall("configuration/tags/tag")
     of_tags = [edit for tag in tags for edit in _detach(tag, ids, name)]
     ids |= {tag.get("id", "") for tag in tags if tag.find("obj_ref") is None}

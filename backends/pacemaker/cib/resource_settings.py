@@ -11,10 +11,9 @@ from lxml import etree
 from backends.model.resources import Dependency, ResourceSettings
 from backends.pacemaker.cib.dependencies import colocation_pairs, order_pairs
 from backends.pacemaker.cib.fencing import targets_of
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.config.defaults import changed_options
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
 _ONLY_IF_BOTH = frozenset({"optional", "serialize"})
@@ -22,8 +21,8 @@ _ONLY_IF_BOTH = frozenset({"optional", "serialize"})
 
 def parse_resource_settings(cib: bytes) -> ResourceSettings:
     """Parse the output of `cibadmin --query`. Raises `BadAnswer`."""
-    root = parse(cib, "cibadmin")
-    configured = ResolvedConfig(root)
+    shared = read_shared(cib)
+    root, configured = shared.root, shared.resolve()
     needs: dict[str, list[Dependency]] = defaultdict(list)
     for name, dependency in (*_orders(root), *_colocations(root)):
         needs[name].append(dependency)

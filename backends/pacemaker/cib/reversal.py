@@ -8,7 +8,8 @@ from lxml import etree
 
 from backends.model.commands import cib_commands, resource_commands
 from backends.model.plan import Command
-from backends.pacemaker.xml import parse, primitives
+from backends.pacemaker.cib.shared import read_shared
+from backends.pacemaker.xml import primitives
 
 ALLOW_MIGRATE = "allow-migrate"
 _PARAMETERS = "parameters: "
@@ -47,7 +48,7 @@ def list_reversals(before: bytes, after: bytes, vm: str) -> Iterator[Command]:
 
 
 def _read(cib: bytes, vm: str) -> tuple[str | None, dict[str, etree._Element]]:
-    root = parse(cib, "cibadmin")
+    root = read_shared(cib).root
     own = next((each for each in primitives(root) if each.get("id") == vm), None)
     if own is None:
         return None, {}

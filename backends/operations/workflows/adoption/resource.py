@@ -20,6 +20,7 @@ from backends.model.plan import Command
 from backends.operations.workflows.fixes.habits import TIMEOUTS, commonest, majority, usual_timeout
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.domains import advise_renaming, is_usable_name
 from backends.pacemaker.xml import parse, primitives
 
@@ -97,7 +98,7 @@ def draft_resource(
     cib: bytes, agents: Agents, draft: Draft, utilization: Mapping[str, str]
 ) -> Command:
     """It sets only what its template and the defaults do not. Raises `Refused` and `Unknown`."""
-    root, name, wishes = parse(cib, "cibadmin"), draft.name, draft.wishes
+    root, name, wishes = read_shared(cib).root, draft.name, draft.wishes
     primitive = etree.Element("primitive", {"id": name, **_choose_kind(root, draft)})
     bare = parse_configuration(edited(cib, [create(primitive)]), agents).resources[name]
     if not bare.is_vm or agents.domain_name(bare.agent, {"name": name}):
@@ -144,7 +145,7 @@ def fold(cib: bytes, name: str, edits: Sequence[Command]) -> etree._Element:
     """The resource that these edits create. Raises `Refused` if one of their ids is taken."""
     root = parse(edited(cib, edits), "cibadmin")
     own = next(each for each in primitives(root) if each.get("id") == name)
-    old = {each.get("id") for each in parse(cib, "cibadmin").iterfind("configuration//*[@id]")}
+    old = {each.get("id") for each in read_shared(cib).root.iterfind("configuration//*[@id]")}
     for each in own.iter("*"):
         if each.get("id") in old:
             raise Refused(f"the id {each.get('id')} is taken", fix="choose another name: --name")

@@ -17,11 +17,8 @@ from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.vm_settings import Options
-from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import members_of
+from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.cib.vm_settings import own_operation
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse
 
 _MARGIN_S = 8
 """Includes the 5 s that the agent keeps for itself."""
@@ -40,8 +37,8 @@ class StopRules(Struct, frozen=True):
 
 
 def read_stop_rules(cib: bytes) -> StopRules:
-    config = ResolvedConfig(parse(cib, "cibadmin"))
-    dependencies = read_dependencies(config.root, members_of(config.root))
+    shared = read_shared(cib)
+    config, dependencies = shared.resolve(), shared.dependencies
     stops_after: dict[str, frozenset[str]] = {}
     stops, monitors = {}, {}
     for each in config.primitives():

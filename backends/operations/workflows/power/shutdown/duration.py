@@ -10,12 +10,10 @@ from msgspec import Struct
 from backends.model.cluster import Cluster
 from backends.operations.workflows.power.deadline.timetable import make_timetable
 from backends.operations.workflows.power.shutdown.options import Depth
-from backends.pacemaker.cib.dependencies import order_pairs, read_dependencies
-from backends.pacemaker.cib.locations import members_of
+from backends.pacemaker.cib.dependencies import order_pairs
+from backends.pacemaker.cib.shared import SharedCib, read_shared
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.options import timeout_s
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse
 
 ASSUMED_S = 60.0
 """For a stop without a known timeout, such as that of a guest without a resource."""
@@ -59,7 +57,7 @@ def estimate_duration(
 ) -> Duration:
     """Add up the stop timeouts along the orders. `guests` and `services`: what has to stop, with
     its nodes."""
-    rules = _StopRules(ResolvedConfig(parse(cib, "cibadmin")), cluster)
+    rules = _StopRules(read_shared(cib), cluster)
     first, later = dict(guests), {}
     for name, nodes in services.items():
         if rules.list_waiting(name).isdisjoint(guests):
@@ -83,11 +81,12 @@ def _latest(moments_s: Iterable[float]) -> float:
 class _StopRules:
     """What makes one stop wait for another: orders, and the limits on concurrent actions."""
 
-    def __init__(self, config: ResolvedConfig, cluster: Cluster) -> None:
+    def __init__(self, cib: SharedCib, cluster: Cluster) -> None:
+        config = cib.resolve()
         self._config = config
         self._cluster = cluster
-        self._members = members_of(config.root)
-        self._dependencies = read_dependencies(config.root, self._members)
+        self._members = cib.members
+        self._dependencies = cib.dependencies
         self._timeouts_s = {e.id: timeout_s(e.operation("stop")) for e in config.primitives()}
 
     def limit_s(self, name: str) -> float:

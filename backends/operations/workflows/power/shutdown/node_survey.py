@@ -18,10 +18,7 @@ from backends.model.text import all_of, some_of
 from backends.model.update import is_update_process
 from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
 from backends.operations.workflows.power.shutdown.obstacles import Kind, Obstacle
-from backends.pacemaker.cib.dependencies import read_dependencies
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse
+from backends.pacemaker.cib.shared import read_shared
 
 DLM = Probe("dlm lockspaces", "[ ! -d /sys/kernel/dlm ] || ls /sys/kernel/dlm")
 _STOPPED_BY_SYSTEMD = ("NFS", "iSCSI")
@@ -149,8 +146,8 @@ def _is_absent(cluster: Cluster, facts: Facts) -> bool:
 
 def list_mounts_without_sanlock(cib: bytes) -> dict[str, str]:
     """Return the directory of each Filesystem resource whose stop does not wait for sanlock."""
-    config = ResolvedConfig(parse(cib, "cibadmin"))
-    dependencies = read_dependencies(config.root, members_of(config.root))
+    shared = read_shared(cib)
+    config, dependencies = shared.resolve(), shared.dependencies
     members = (each.id for each in config.primitives() if "sanlock" in each.agent)
     ordered = {name for each in members for name in dependencies.ordered_after(each)}
     return {

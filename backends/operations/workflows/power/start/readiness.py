@@ -11,9 +11,8 @@ from backends.model.text import some_of
 from backends.operations.workflows.power.edits import is_cloned, list_homes, list_stopped_on_purpose
 from backends.operations.workflows.power.nodes import list_members
 from backends.operations.workflows.reboot.rejoin import has_libvirt, list_promoted
-from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
-from backends.pacemaker.cib.locations import members_of
-from backends.pacemaker.xml import parse
+from backends.pacemaker.cib.dependencies import Dependencies
+from backends.pacemaker.cib.shared import read_shared
 
 Needs = Mapping[str, Mapping[str, bool]]
 """For each resource, all that it is ordered after or colocated with, directly or not, and whether
@@ -21,8 +20,7 @@ that has to be promoted."""
 
 
 def read_needs(cib: bytes) -> Needs:
-    root = parse(cib, "cibadmin")
-    found = read_dependencies(root, members_of(root))
+    found = read_shared(cib).dependencies
     names = {*found.orders, *found.colocations}
     both = {n: {**found.orders.get(n, {}), **found.colocations.get(n, {})} for n in names}
     return {name: Dependencies(both).ordered_after(name) for name in names}
