@@ -82,10 +82,10 @@ FAULTS = {
     ),
     "an evacuation clears all constraints": (
         {
-            "operations.workflows.evacuation.standby.has_move_constraint": lambda vm, _: bool(
+            "operations.workflows.evacuation.cleanup.has_move_constraint": lambda vm, _: bool(
                 vm.constraints
             ),
-            "operations.workflows.evacuation.standby.clearing_own": lambda vm, *_: clearing_all(vm),
+            "operations.workflows.evacuation.cleanup.clearing_own": lambda vm, *_: clearing_all(vm),
         },
         "evacuate hand-bans-it",
         "removed a colleague's",

@@ -12,8 +12,9 @@ from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.doctor.text import verdict
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
-from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome, on_node
-from backends.operations.workflows.evacuation.prediction import objection, plan_evacuation
+from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome, list_vms_on
+from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, badges, state_mark
 from widgets.details.pane import vm_lines
 from widgets.listing.columns import VM_COLUMNS, Entry
@@ -36,7 +37,7 @@ async def contradictions(backend: Backend, report: Report) -> AsyncIterator[str]
         if word is not MobilityKind.UNKNOWN and word.is_live != asked.kind.is_live:
             yield f"{vm.id}: the badge says {told[vm.id]}, picked up it is {asked}"
     for node in cluster.nodes:
-        if objection(cluster, node.name) is None:
+        if why_cannot_evacuate(cluster, node.name) is None:
             async for what in of_the_plan(backend, node.name, report, told):
                 yield what
 
@@ -74,7 +75,7 @@ async def of_the_plan(
 ) -> AsyncIterator[str]:
     """Between the plan of an evacuation, and the badges; it takes no side effects upon itself."""
     plan = await plan_evacuation(backend, node, report)
-    here = {vm.id for vm in on_node(backend.cluster, node)}
+    here = {vm.id for vm in list_vms_on(backend.cluster, node)}
     for leaving in plan.vms:
         kind = told[leaving.vm].kind
         moves_live = leaving.fate(EvacuationWay.VM_BY_VM) is Outcome.LIVE

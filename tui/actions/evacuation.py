@@ -10,12 +10,12 @@ from functools import partial
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Proposal
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
-    on_node,
+    list_vms_on,
 )
-from backends.operations.workflows.evacuation.prediction import (
-    lasting_objection,
+from backends.operations.workflows.evacuation.preconditions import (
+    find_lasting_objection,
     list_migrating,
     wait_until_plannable,
 )
@@ -67,7 +67,7 @@ class EvacuateAction:
             self._runner.propose(heading, partial(self._make, node, editor, Choices()))
 
     def _why_not(self, node: str) -> str | None:
-        return lasting_objection(self._runner.backend.cluster, node) or self._queue.objection()
+        return find_lasting_objection(self._runner.backend.cluster, node) or self._queue.objection()
 
     async def _make(
         self, node: str, editor: PlanEditor, choices: Choices, _variant: int
@@ -83,7 +83,7 @@ class EvacuateAction:
         is_protected = {move.vm for move in proposal.plan.moves} <= {
             *proposal.migrations.safeguards.protected
         }
-        vms = on_node(context.backend.cluster, node)
+        vms = list_vms_on(context.backend.cluster, node)
         switches = protection_switch(choices, vms, is_protected=is_protected)
         return editor.dialog(proposal, self._evacuate, switches)
 

@@ -20,9 +20,12 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.protection import protections
 from backends.operations.sending.marks import new_mark
-from backends.operations.workflows.evacuation.fates import on_node
-from backends.operations.workflows.reboot.journal import reboot_of, unfinished_reboot
-from backends.operations.workflows.reboot.outdated import outdated
+from backends.operations.workflows.evacuation.plan import list_vms_on
+from backends.operations.workflows.reboot.examination import Examination, find_problems
+from backends.operations.workflows.reboot.journal import find_unfinished_reboot, read_reboot
+from backends.operations.workflows.reboot.outdated import find_outdated_nodes
+from backends.operations.workflows.reboot.plan import Turn, order_turns
+from backends.operations.workflows.reboot.preconditions import list_members
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import (
     find_failed_update,
@@ -31,8 +34,6 @@ from backends.operations.workflows.reboot.proposal import (
     propose_reboot,
     propose_rest,
 )
-from backends.operations.workflows.reboot.readiness import Examination, find_problems
-from backends.operations.workflows.reboot.schedule import Turn, in_order, members
 from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
@@ -81,11 +82,11 @@ class _Draft:
 
     def list_node_switches(self, cluster: Cluster, turns: Sequence[Turn]) -> Iterator[Switch]:
         planned, chosen = {turn.node for turn in turns}, self.chosen_nodes(cluster)
-        nodes = in_order(cluster, members(cluster), self.own_node)
+        nodes = order_turns(cluster, list_members(cluster), self.own_node)
         for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
             switch = self.nodes.switch(node, key, self.needing.get(node, ""))
             if node in chosen and node not in planned:  # unchosen, it would hide what it needs
-                vms = [vm.id for vm in on_node(cluster, node)]
+                vms = [vm.id for vm in list_vms_on(cluster, node)]
                 switch = replace(switch, turn=partial(self.editor.include, vms))
             yield replace(switch, on=node in planned, node=node)
 
@@ -100,7 +101,7 @@ class _Draft:
         yield self.options.switch(Pause.AFTER, "e", "pause when it is back")
         update = self.options.switch("update", "u", "run an update command")
         yield update if update.on else replace(update, ask=ask_update)
-        if 0 < len(self.needing) < len(members(cluster)):
+        if 0 < len(self.needing) < len(list_members(cluster)):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         if not self.is_protected and protections(cluster.vms):
             yield self.options.switch("protect", "b", "on-fail=block while migrating")
@@ -116,14 +117,14 @@ class _Draft:
         return replace(switch, turn=turn)
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
-        nodes = self.needing if "outdated" in self.options else members(cluster)
+        nodes = self.needing if "outdated" in self.options else list_members(cluster)
         return [node for node in nodes if node in self.nodes]
 
 
 async def _needing_reboot(backend: Backend) -> Mapping[str, str]:
     """The nodes that need a reboot, and why. Empty if a node does not tell."""
     try:
-        return await outdated(backend, ())
+        return await find_outdated_nodes(backend, ())
     except Refused:
         return {}
 
@@ -154,7 +155,7 @@ class RollingRebootAction:
         runner = self._runner
         if self._reboot.action is not None:
             runner.warn(_RUNS.format(own_key("z")))
-        elif unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
+        elif find_unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
             runner.propose(
                 "Continue the rolling reboot", partial(self._make_rest, Choices("start"))
             )
@@ -163,7 +164,7 @@ class RollingRebootAction:
                 self._make,
                 _Draft(
                     new_mark(),
-                    Choices(*nodes or members(runner.backend.cluster)),
+                    Choices(*nodes or list_members(runner.backend.cluster)),
                     runner.policy.protect,
                     PlanEditor(runner, self._on_fixed),
                     Choices("update") if self._reboot.update else Choices(),
@@ -183,7 +184,7 @@ class RollingRebootAction:
         ask_update = partial(self._ask_update, draft.options, self._reboot.update)
         if not (nodes := draft.chosen_nodes(backend.cluster)):
             switches = tuple(draft.list_node_switches(backend.cluster, ()))
-            rows = tuple(NodeRow(node, "") for node in members(backend.cluster))
+            rows = tuple(NodeRow(node, "") for node in list_members(backend.cluster))
             table = Table(Content(), overview=Overview(nodes=rows))
             switches += tuple(draft.list_options(backend.cluster, (), ask_update))
             return Confirmation((plain("Choose at least one node."), table), switches=switches)
@@ -225,7 +226,7 @@ class RollingRebootAction:
     def _list_update_options(self, choices: Choices) -> list[Switch]:
         """List the ways on after a failed update, besides repeating it. Raises `Refused`."""
         with lock_reboot(self._runner.context) as entry:
-            node, command = find_failed_update(entry), reboot_of(entry).update
+            node, command = find_failed_update(entry), read_reboot(entry).update
         if node is None:
             return []
         change = choices.switch("update", "u", "change the update command")

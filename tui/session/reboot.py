@@ -23,13 +23,13 @@ from backends.operations.workflows.reboot.journal import (
     GIVE_UP,
     GO_ON,
     Mark,
+    find_unfinished_reboot,
     is_running,
     list_off,
     read_notes,
-    unfinished_reboot,
 )
+from backends.operations.workflows.reboot.plan import order_turns
 from backends.operations.workflows.reboot.proposal import RebootProposal
-from backends.operations.workflows.reboot.schedule import in_order
 from tui.session.runner import ActionRunner, RunningAction
 
 _OUTPUT_LINES = 3
@@ -54,7 +54,7 @@ def reboot_state(cluster: Cluster, reboot: RollingReboot, notes: tuple[Note, ...
 
     done, begun = having(Mark.DONE), having(Mark.BEGUN)
     turn = {node: note for node, note in begun.items() if node not in done}
-    waiting = in_order(
+    waiting = order_turns(
         cluster, [node for node in reboot.nodes if node not in begun], reboot.own_node
     )
     return RebootState(
@@ -115,7 +115,7 @@ class RebootService:
         return state.off if state and state.off and not self.runs_elsewhere(cluster) else ()
 
     def _find_entry(self, cluster: Cluster, mark: str) -> tuple[Path, RollingReboot] | None:
-        found = unfinished_reboot(self._runner.journal, cluster) if mark else None
+        found = find_unfinished_reboot(self._runner.journal, cluster) if mark else None
         if found is None or found[1].reboot.mark != mark:
             return None
         return found[0], found[1].reboot

@@ -48,24 +48,28 @@ from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.marks import why_reserved
 from backends.operations.sending.run import Run
 from backends.operations.states import require_node, settled
-from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.reboot.boot_id import (
-    boot_id,
+    read_boot_id,
     require_empty,
     wait_for_new_boot,
 )
-from backends.operations.workflows.reboot.own_node import (
-    fencing_warnings,
-    find_own_node,
-)
-from backends.operations.workflows.reboot.readiness import (
-    ask_shutdown,
-    let_pass,
+from backends.operations.workflows.reboot.examination import (
+    judge_node_shutdown,
+    let_time_pass,
     require_no_departure,
     wait_until_dispensable,
 )
+from backends.operations.workflows.reboot.own_node import (
+    find_own_node,
+    warn_of_own_fencing,
+)
+from backends.operations.workflows.reboot.preconditions import (
+    is_failure_over,
+    list_standby_voters,
+    why_cannot_leave_service,
+)
 from backends.operations.workflows.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
-from backends.operations.workflows.reboot.schedule import is_over, voters, why_not_now
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from backends.pacemaker.config.defaults import RENAMED
 
@@ -79,6 +83,8 @@ _ASK_EVERY_S = 2.0
 
 
 class FenceTest(Struct, frozen=True):
+    """The plan of a fence test."""
+
     fence: Command
     start: tuple[Command, ...] = ()
     """Bring the node back into the cluster, if it does not join by itself."""
@@ -88,11 +94,12 @@ class FenceTest(Struct, frozen=True):
 
     @property
     def commands(self) -> tuple[Command, ...]:
+        """All commands, in their order."""
         return (self.fence, *self.start)
 
 
 async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]:
-    """Raises what `plan_fence_test` raises."""
+    """Propose to fence an empty node as a test. Raises what `plan_fence_test` raises."""
     plan = await plan_fence_test(context.backend, node)
     draft = Proposal(
         context=context,
@@ -114,14 +121,15 @@ async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]
 
 
 async def _run(proposal: Proposal[FenceTest], run: Run) -> None:
+    """Carry out the confirmed fence test."""
     await prove_fencing(run, proposal.name, proposal.plan)
 
 
 async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
-    """The commands that test the fence device of this node. Raises `Unknown`, and `Refused` with
-    the reason why the node must not lose its power now."""
+    """Plan the commands that test the fence device of this node. Raises `Unknown`, and `Refused`
+    with the reason why the node must not lose its power now."""
     cluster = await backend.settled()
-    if (reason := objection(cluster, node)) is not None:
+    if (reason := why_cannot_fence(cluster, node)) is not None:
         raise Refused(reason, where=node)
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.fencing import why_no_power_cut, why_stays_off
@@ -131,7 +139,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     options = {RENAMED.get(each.name, each.name): each for each in settings.options}
     _require_no_panic(options.get("fence-reaction"))
     survey = await survey_nodes(backend, cluster)
-    shutdown = await ask_shutdown(backend, node)
+    shutdown = await judge_node_shutdown(backend, node)
     if reason := "; ".join(shutdown.objections) or why_no_power_cut(survey.fencing, node):
         raise Refused(reason, where=node)
     await require_empty(backend, node)
@@ -141,13 +149,13 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     if sbd is not None and sbd.disks and sbd.starts_only_clean:
         start = start or (power_commands.start_units(node, ["pacemaker"]),)
         start = (power_commands.clear_sbd_slot(node, sbd.disks), *start)
-    warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
+    warnings = tuple(_list_warnings(shutdown, options.get("stonith-action")))
     if stays_off := why_stays_off(survey.fencing, node):
         warnings = (stays_off, *warnings)
     elif sbd is not None and sbd.may_rejoin_too_soon and not start:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
-    warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
+    warnings = (*warn_of_own_fencing(await find_own_node(backend, [node]), start), *warnings)
     return FenceTest(fence, start, warnings, shutdown.unchecked)
 
 
@@ -159,7 +167,8 @@ def _choose_fencing_node(cluster: Cluster, victim: str) -> str:
     raise Refused("no other node could fence it", where=victim)
 
 
-def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
+def _list_warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
+    """Yield warnings about the node's storage, and about a `stonith-action` that is not tested."""
     yield from shutdown.remarks
     if shutdown.cluster_filesystems:
         yield (
@@ -180,15 +189,17 @@ def _require_no_panic(reaction: ChangedOption | None) -> None:
         )
 
 
-def objection(cluster: Cluster, name: str) -> str | None:
-    """Why the power of this node must not be cut now; `None` if it may. Raises `Unknown`."""
+def why_cannot_fence(cluster: Cluster, name: str) -> str | None:
+    """Return why the power of this node must not be cut now; `None` if it may. Raises `Unknown`."""
     node = require_node(cluster, name)
-    if not node.standby or on_node(cluster, name):
+    if not node.standby or list_vms_on(cluster, name):
         return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
     if cluster.fencing_enabled is False:
         return "fencing is off (stonith-enabled=false)"
     mark = node.rolling_reboot or ""
-    return why_reserved(node) or why_not_now(cluster, name, mark, voters(cluster))
+    return why_reserved(node) or why_cannot_leave_service(
+        cluster, name, mark, list_standby_voters(cluster)
+    )
 
 
 async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
@@ -201,19 +212,19 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     await run.require_permission(plan.commands)
     examined = backend.cluster
     await wait_until_dispensable(backend, node, report, plan.unchecked)
-    if failed := [e.resource for e in run.cluster.failures if not is_over(run.cluster, e)]:
+    if failed := [e.resource for e in run.cluster.failures if not is_failure_over(run.cluster, e)]:
         await settled(backend, failed)  # Pacemaker may be about to recover them.
     await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
-    if (reason := objection(await backend.wait_for_answer(), node)) is not None:
+    if (reason := why_cannot_fence(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)
     require_no_departure(examined, backend.cluster, node)
     await require_empty(backend, node)
-    before = await boot_id(backend, node)
+    before = await read_boot_id(backend, node)
     if before is None:
         raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
     cluster = backend.cluster
     with run.begin(FenceTestIntent(node=node)) as part:
-        await _fence(part, node, plan.fence, before)
+        await _fence_and_await_boot(part, node, plan.fence, before)
         proof = Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node)
         part.entry.write(proof)
         await rejoin(part, node, plan.start)
@@ -230,7 +241,8 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     )
 
 
-async def _fence(run: Run, node: str, command: Command, before: str) -> None:
+async def _fence_and_await_boot(run: Run, node: str, command: Command, before: str) -> None:
+    """Fence the node, and wait for another boot id than `before`. Raises `WorkflowFailed`."""
     backend, entry, report = run.backend, run.entry, run.report
     earlier, status, reason = backend.cluster.fencing, "success", "the fencer reports a failure"
     try:
@@ -245,11 +257,11 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
 
         reason = await explain_fencing(backend, node, backend.cluster.taken_at) or reason
         what = with_reason("the fence device does not work", cite(reason))
-        raise _disproven(backend, entry, node, what)
+        raise _close_as_disproven(backend, entry, node, what)
     try:
         await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
     except WorkflowFailed as error:
-        if await boot_id(backend, node) != before:
+        if await read_boot_id(backend, node) != before:
             raise
         if status != "success":
             entry.close("no result")
@@ -262,14 +274,14 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
         what = with_reason(
             "the fence device reports success, but does not cut the power", error.what
         )
-        raise _disproven(backend, entry, node, what) from error
+        raise _close_as_disproven(backend, entry, node, what) from error
 
 
 async def _follow_fencing(
     backend: Backend, node: str, earlier: Collection[Fencing], report: ProgressCallback
 ) -> str | None:
-    """The fencer goes on without its client. Returns the last status in its history; `None` if this
-    fencing is not in it."""
+    """Wait for a fencing that goes on after its client has ended. Return its last status; `None` if
+    it is not in the fencer's history."""
     report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
     end = backend.cluster.taken_at + stretch(FENCED_WITHIN_S)
     while backend.cluster.taken_at < end:
@@ -280,11 +292,14 @@ async def _follow_fencing(
         statuses = {each.status for each in new if each.node == node}
         if "pending" not in statuses and cluster.stale_pacemaker() is None:
             return "success" if "success" in statuses else next(iter(statuses), None)
-        await let_pass(backend, _ASK_EVERY_S)
+        await let_time_pass(backend, _ASK_EVERY_S)
     return "pending"
 
 
-def _disproven(backend: Backend, entry: JournalEntry, node: str, what: str) -> WorkflowFailed:
+def _close_as_disproven(
+    backend: Backend, entry: JournalEntry, node: str, what: str
+) -> WorkflowFailed:
+    """Journal that the fence device does not work, and return the error to raise."""
     entry.write(Note(backend.cluster.taken_at, DISPROVEN, what, node=node))
     entry.close("disproven")
     return WorkflowFailed(
@@ -298,20 +313,24 @@ def _disproven(backend: Backend, entry: JournalEntry, node: str, what: str) -> W
 
 
 async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:
-    """An interrupted test proves nothing, and leaves nothing to do."""
+    """Close the entry of an interrupted test, which proves nothing and leaves nothing to do."""
     run.entry.close("interrupted")
     run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted: repeat it")
 
 
-async def last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
-    """By node, when its power was last cut by a fence device, in epoch seconds; `None` if that is
-    not known. What a device said before a test disproved it does not count."""
+async def read_last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
+    """Return, by node, when its power was last cut by a fence device, in epoch seconds; `None` if
+    that is not known. What a device said before a test disproved it does not count."""
     cluster = backend.cluster
     notes = journal.notes(cluster)
-    disproven = _newest((note.node, note.at) for note in notes if note.stage == DISPROVEN)
+    disproven = _find_latest_times(
+        (note.node, note.at) for note in notes if note.stage == DISPROVEN
+    )
     found = [(note.node, note.at) for note in notes if note.stage == PROVEN]
     found += await _read_past_fencings(backend)
-    proven = _newest((node, at) for node, at in found if at > disproven.get(node or "", 0.0))
+    proven = _find_latest_times(
+        (node, at) for node, at in found if at > disproven.get(node or "", 0.0)
+    )
     return {node.name: proven.get(node.name) for node in cluster.nodes}
 
 
@@ -327,7 +346,8 @@ async def _read_past_fencings(backend: Backend) -> list[tuple[str | None, float]
     return [(each.node, each.at) for each in events if each.kind == "node-fenced"]
 
 
-def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
+def _find_latest_times(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
+    """Return the latest of these times for each node."""
     newest: dict[str, float] = {}
     for node, at in found:
         newest[node or ""] = max(at, newest.get(node or "", 0.0))

@@ -13,7 +13,7 @@ from backends.model.failures import cite
 from backends.model.text import some_of
 from backends.operations.planning.proposal import Context
 from backends.operations.states import settled
-from backends.operations.workflows.evacuation.run import last_evacuees
+from backends.operations.workflows.evacuation.run import read_last_evacuees
 
 
 class FormerVMs(Struct, frozen=True):
@@ -28,10 +28,12 @@ class FormerVMs(Struct, frozen=True):
     """Why there may be others."""
 
     def describe_doubt(self) -> str:
+        """Say that the list may be incomplete, and why."""
         which = "whether other VMs" if self.away or self.down else "which VMs"
         return f"it is not known {which} ran on {self.node}, because {self.doubt}"
 
     def describe_none_away(self) -> str:
+        """Say that there is no VM to move back, and name those that are down."""
         down = f" (not running: {some_of(self.down)})" if self.down else ""
         return f"no VM that belongs on {self.node} runs on another node{down}"
 
@@ -45,13 +47,17 @@ class FormerVMs(Struct, frozen=True):
 async def find_former_vms(
     context: Context, node: str, seen: Iterable[str] = (), *, only_recent: bool = False
 ) -> FormerVMs:
-    """Ask Pacemaker's records, which all operators share. The journal fills their gaps, as do the
-    VMs that the caller has `seen` there. `only_recent`: read just the last few records."""
+    """Return the VMs that had to leave the node. Ask Pacemaker's records, which all operators
+    share. The journal fills their gaps, as do the VMs that the caller has `seen` there.
+    `only_recent`: read just the last few records."""
     # Imported here, so that the board appears before the history is loaded.
     from backends.history.displaced import read_displaced
 
     backend = context.backend
-    names = {*seen, *(each.vm for each in last_evacuees(context.journal, backend.cluster, node))}
+    names = {
+        *seen,
+        *(each.vm for each in read_last_evacuees(context.journal, backend.cluster, node)),
+    }
     doubt: str | None = "Pacemaker's records are out of reach"
     if isinstance(backend, HasHistory):
         try:
@@ -62,7 +68,7 @@ async def find_former_vms(
             if doubt is None:
                 names -= trace.returned
             names.update(trace.displaced)
-    return _locate(context, node, names, doubt)
+    return _locate_vms(context, node, names, doubt)
 
 
 async def wait_for_failover(context: Context, former: FormerVMs) -> FormerVMs:
@@ -71,7 +77,7 @@ async def wait_for_failover(context: Context, former: FormerVMs) -> FormerVMs:
     names = (*former.away, *former.down)
     if pending := list_pending(context, former):
         await settled(context.backend, pending)
-    return _locate(context, former.node, names, former.doubt)
+    return _locate_vms(context, former.node, names, former.doubt)
 
 
 def list_pending(context: Context, former: FormerVMs) -> list[str]:
@@ -81,7 +87,8 @@ def list_pending(context: Context, former: FormerVMs) -> list[str]:
     return [vm.id for vm in enabled if vm.node is None or vm.state is VMState.STARTING]
 
 
-def _locate(context: Context, node: str, names: Iterable[str], doubt: str | None) -> FormerVMs:
+def _locate_vms(context: Context, node: str, names: Iterable[str], doubt: str | None) -> FormerVMs:
+    """Sort these VMs into those on another node and those that are down."""
     vms = [*filter(None, map(context.backend.cluster.vm, sorted(names)))]
     away = tuple(vm.id for vm in vms if vm.node not in (None, node))
     down = tuple(vm.id for vm in vms if vm.node is None)

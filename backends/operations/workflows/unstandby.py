@@ -41,8 +41,8 @@ NOTICED_WITHIN_S = 30.0
 
 
 async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
-    """Its plan: the former VMs that do not come back by themselves. Raises what
-    `require_endable` raises."""
+    """Propose to end the standby. The plan has the former VMs that do not come back by themselves.
+    Raises what `require_endable` raises."""
     cluster = context.backend.cluster
     require_endable(cluster, node)
     if reason := why_reserved(require_node(cluster, node)):
@@ -81,11 +81,12 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
 
 
 async def _run(proposal: AnyProposal, run: Run) -> None:
+    """End the standby as confirmed."""
     await end_standby(run, proposal.name, confirmed=proposal.stakes.stopped)
 
 
 async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:
-    """What Pacemaker would do by itself after the end of the standby."""
+    """Return what Pacemaker would do by itself after the end of the standby."""
     return await predict_side_effects(
         backend, [ending_standby(require_node(backend.cluster, node))]
     )
@@ -101,7 +102,7 @@ async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -
     backend, cluster = run.backend, run.cluster
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
-    if stopped := _unconfirmed_stops(cluster, predicted, confirmed):
+    if stopped := _name_unconfirmed_stops(cluster, predicted, confirmed):
         raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
     needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
     await run.require_permission(needed)
@@ -128,10 +129,10 @@ def require_endable(cluster: Cluster, node: str) -> None:
         )
 
 
-def _unconfirmed_stops(
+def _name_unconfirmed_stops(
     cluster: Cluster, predicted: Sequence[Action], confirmed: Collection[str]
 ) -> str:
-    """The names of the VMs whose guests would be stopped without a confirmation."""
+    """Return the names of the VMs whose guests would be stopped without a confirmation."""
     return ", ".join(sorted(set(stopped_guests(cluster, predicted)) - set(confirmed)))
 
 

@@ -11,7 +11,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import HypervisorState
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import Stage
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.unstandby import propose_unstandby
 from lab import Lab

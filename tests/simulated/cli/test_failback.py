@@ -194,7 +194,7 @@ def test_an_evacuation_that_was_abandoned_after_its_standby_is_finished(site, mo
         await asyncio.Event().wait()
 
     with monkeypatch.context() as patch:
-        patch.setattr(evacuation, "clear", interrupt)
+        patch.setattr(evacuation, "clear_constraints", interrupt)
         site.type(f"evacuate {NODE}", code=130)
     site.world.advance(60)
     assert site.world.state.constraints

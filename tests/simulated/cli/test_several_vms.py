@@ -9,7 +9,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.commands import constraint_commands, resource_commands
-from backends.operations.workflows.reboot.journal import unfinished_reboot
+from backends.operations.workflows.reboot.journal import find_unfinished_reboot
 from support.cli.scene import calm
 from support.workflow_helpers import found, written
 
@@ -128,5 +128,5 @@ def test_a_rolling_reboot_records_only_the_tagged_vms_that_its_plan_stops(vmferr
     options = ("--shut-down", "tag:web", "--pause", "before", "--yes")
     ended = vmferry("rolling-reboot", "alpha", *options, on=backend)
     assert ended.code == 0, ended.err
-    _, intent = unfinished_reboot(Journal.default(), backend.cluster)
+    _, intent = find_unfinished_reboot(Journal.default(), backend.cluster)
     assert intent.reboot.shut_down == ("web1",)

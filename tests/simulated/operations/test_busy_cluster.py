@@ -12,7 +12,7 @@ from backends.model.commands import resource_commands
 from backends.model.errors import Refused
 from backends.operations.progress import Stage
 from backends.operations.supervising.supervisor import start_operation
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from support.operations.acts import confirm, evacuate, move, planned_move
 from support.operations.scene import HookedWriter, boots, place, running_on, typed
 from support.workflow_helpers import carry_out, found

@@ -17,7 +17,7 @@ from backends.operations.progress import Progress
 from backends.operations.supervising.hazards import EndangeredCopies
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.move.proposal import propose_move
 from support.operations.acts import evacuate
 from support.waiting import until

@@ -12,9 +12,9 @@ from backends.model.errors import Refused
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
-from backends.operations.workflows.evacuation.run import last_evacuees
+from backends.operations.workflows.evacuation.run import read_last_evacuees
 from support.operations.acts import confirm, next_start, planned_move
 from support.operations.scene import boots, calm, left_behind, place, rebooted, running_on, typed
 from support.waiting import until
@@ -74,7 +74,7 @@ async def test_a_latecomer_leaves_before_the_standby_stops_its_storage(backend, 
     await until(lambda: backend.cluster.node("alpha").standby, "the standby")
     assert not running_on(backend, "alpha") and not backend.cluster.migrations
     assert "2 moved live" in (await evacuation)[-1].text
-    evacuees = last_evacuees(journal, backend.cluster, "alpha")
+    evacuees = read_last_evacuees(journal, backend.cluster, "alpha")
     assert {each.vm for each in evacuees} == {"web1", "web2"}
 
 

@@ -13,7 +13,7 @@ from backends.journal.store import Journal
 from backends.model.commands import constraint_commands, resource_commands
 from backends.model.plan import Command
 from backends.operations.progress import Progress
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from support.operations.acts import evacuate, move
 from support.operations.scene import HookedWriter, boots, place, rebooted, running_on
 from support.waiting import until

@@ -16,7 +16,7 @@ from backends.model.impact import MIGRATION_FAILS
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage
 from backends.operations.resume import resume
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.acts import end_standby, evacuate
 from support.operations.failback import find_failback

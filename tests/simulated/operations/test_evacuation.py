@@ -18,7 +18,7 @@ from backends.model.plan import Command
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent, Context
 from backends.operations.progress import Progress, Stage
-from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.queue import MoveQueue

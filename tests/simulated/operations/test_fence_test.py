@@ -17,9 +17,9 @@ from backends.model.errors import Refused, TimedOut, WorkflowFailed
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows import fence_test
 from backends.operations.workflows.fence_test import (
-    last_fencings,
     plan_fence_test,
     propose_fence_test,
+    read_last_fencings,
 )
 from support.operations.acts import end_standby
 from support.operations.scene import boots, living, rebooted, typed
@@ -41,13 +41,13 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     guests = boots(backend)
-    assert set((await last_fencings(backend, journal)).values()) == {None}
+    assert set((await read_last_fencings(backend, journal)).values()) == {None}
     proposal = await propose_fence_test(Context(backend, journal), "charlie")
     assert proposal.plan.fence.node != "charlie"
     reports = await confirm_and_run(proposal)
     assert "has cut the power to charlie" in reports[-1].text
     assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
-    fenced = await last_fencings(backend, journal)
+    fenced = await read_last_fencings(backend, journal)
     assert [node for node, at in fenced.items() if at] == ["charlie"]
 
 
@@ -81,7 +81,7 @@ async def test_a_device_that_refuses_or_lies_fails(
     proposal = await propose_fence_test(Context(backend, journal), "charlie")
     error = await failure_of(confirm_and_run(proposal))
     assert isinstance(error, WorkflowFailed) and says in str(error)
-    assert (await last_fencings(backend, journal))["charlie"] is None
+    assert (await read_last_fencings(backend, journal))["charlie"] is None
     assert unfinished(journal) == []
 
 

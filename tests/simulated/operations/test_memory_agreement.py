@@ -11,7 +11,7 @@ from backends.model.audit import Fate
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
 from backends.operations.planning.proposal import Context
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.cli.scene import calm
 from support.virtual_clock import virtually

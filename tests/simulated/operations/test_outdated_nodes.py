@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.model.errors import Refused, Unknown
-from backends.operations.workflows.reboot.outdated import outdated
+from backends.operations.workflows.reboot.outdated import find_outdated_nodes
 from support.operations.scene import calm
 
 BOOTED = "1700000000"
@@ -44,17 +44,17 @@ async def test_a_node_needs_a_reboot_if_something_newer_is_installed(
 ) -> None:
     async with calm() as backend:
         backend.world.state.hosts["bravo"].tells["installed and running"] = "\n".join(said)
-        assert await outdated(backend, []) == ({"bravo": why} if why else {})
-        assert await outdated(backend, ["alpha"]) == {}
+        assert await find_outdated_nodes(backend, []) == ({"bravo": why} if why else {})
+        assert await find_outdated_nodes(backend, ["alpha"]) == {}
 
 
 async def test_node_without_an_answer_is_reported() -> None:
     async with calm() as backend:
         backend.world.state.hosts["bravo"].tells["installed and running"] = "6.1.0\n"
         with pytest.raises(Refused, match="not known whether it needs a reboot"):
-            await outdated(backend, [])
+            await find_outdated_nodes(backend, [])
         with pytest.raises(Unknown):
-            await outdated(backend, ["nosuch"])
+            await find_outdated_nodes(backend, ["nosuch"])
 
 
 @pytest.mark.parametrize(
@@ -73,4 +73,4 @@ async def test_kernels_are_compared_as_packages_and_within_their_flavour(
     async with calm() as backend:
         answer = f"{running}\n{BOOTED}\n{OLD} /boot/vmlinuz-{installed}\n"
         backend.world.state.hosts["bravo"].tells["installed and running"] = answer
-        assert bool(await outdated(backend, ["bravo"])) is is_newer
+        assert bool(await find_outdated_nodes(backend, ["bravo"])) is is_newer

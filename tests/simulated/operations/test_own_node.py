@@ -8,8 +8,8 @@ from backends.model.commands import node_commands, power_commands
 from backends.model.reboot import Pause, RollingReboot
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.fence_test import propose_fence_test
-from backends.operations.workflows.reboot.boot_id import boot_id
-from backends.operations.workflows.reboot.own_node import find_own_node, reboot_warnings
+from backends.operations.workflows.reboot.boot_id import read_boot_id
+from backends.operations.workflows.reboot.own_node import find_own_node, warn_of_own_reboot
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
 from support.operations.scene import living, typed
@@ -27,7 +27,7 @@ async def backend():
 
 
 async def run_on(backend, node):
-    own = await boot_id(backend, node)
+    own = await read_boot_id(backend, node)
     backend.own_boot_id = lambda: own
 
 
@@ -81,7 +81,7 @@ async def test_warning_names_the_command_that_starts_the_cluster(backend):
     await run_on(backend, "bravo")
     start = power_commands.start_units("bravo", ["pacemaker"])
     reboot = RollingReboot(("bravo",), "", ("reboot",), starts=(start,))
-    (text,) = reboot_warnings(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
+    (text,) = warn_of_own_reboot(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
     assert "run `systemctl start pacemaker`, then `vmferry rolling-reboot --continue`" in text
 
 
@@ -89,7 +89,7 @@ async def test_node_that_does_not_answer_is_not_ruled_out(backend):
     await run_on(backend, "bravo")
     backend.world.state.hosts["bravo"].alive = False
     reboot = RollingReboot(("alpha", "bravo"), "", ("reboot",))
-    (text,) = reboot_warnings(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
+    (text,) = warn_of_own_reboot(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
     assert "the boot id of bravo could not be read" in text
 
 

@@ -15,7 +15,7 @@ from backends.model.errors import NotPermitted
 from backends.model.plan import Command
 from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.workflows.change.commands import plan_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from support.operations.acts import end_standby, evacuate, make_change, move, rescue
 from support.operations.scene import configured
 from support.workflow_helpers import carry_out, failure_of, found, unfinished, written

@@ -11,9 +11,9 @@ from backends.model.replace import replace
 from backends.operations.execution import run_proposal
 from backends.operations.planning.overview import add_overview
 from backends.operations.planning.proposal import Context
+from backends.operations.workflows.reboot.examination import find_problems
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot
-from backends.operations.workflows.reboot.readiness import find_problems
 from support.operations.scene import living
 from support.workflow_helpers import found, leave_room
 

@@ -18,7 +18,7 @@ from backends.model.plan import Command
 from backends.operations.progress import Progress, Stage
 from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.supervising.supervisor import start_operation
-from backends.operations.workflows.evacuation.fates import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted

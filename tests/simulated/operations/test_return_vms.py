@@ -18,12 +18,12 @@ from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
-from backends.operations.workflows.reboot.failback import ReturnOfVMs
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot
+from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from support.operations.acts import continue_reboot, go_on, move, rolling_reboot
 from support.operations.scene import boots, configured, left_behind, living, place, rebooted
 from support.workflow_helpers import (

@@ -23,7 +23,7 @@ from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage
 from backends.operations.workflows.move.proposal import propose_move
-from backends.operations.workflows.reboot.journal import unfinished_reboot
+from backends.operations.workflows.reboot.journal import find_unfinished_reboot
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.operations.acts import (
@@ -251,7 +251,7 @@ async def test_on_fail_block_is_taken_back_after_each_move(
     )
     assert written(backend) == []
     await carry_out(rolling_reboot, backend, plan, journal)
-    while unfinished_reboot(journal, backend.cluster) is not None:
+    while find_unfinished_reboot(journal, backend.cluster) is not None:
         assert backend.cluster.records == ()
         await go_on(backend, journal)
     assert outline(written(backend)) == outline(plan.commands)
@@ -271,7 +271,7 @@ async def test_on_fail_block_is_taken_back_when_the_operator_ends_it(
     assert found(backend, "db-primary").blocks_on_failure
     await next_start(backend, journal)
     assert (await configured(backend), rebooted(backend, guests)) == (before, set())
-    assert unfinished_reboot(journal, backend.cluster) is None
+    assert find_unfinished_reboot(journal, backend.cluster) is None
 
 
 async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(

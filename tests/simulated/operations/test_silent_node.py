@@ -10,7 +10,7 @@ from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.operations.planning.proposal import Context
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.acts import evacuate, planned_move
 from support.operations.scene import calm, place

@@ -18,9 +18,9 @@ from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent, Context
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.fence_test import propose_fence_test
+from backends.operations.workflows.reboot.examination import judge_node_shutdown
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_rest
-from backends.operations.workflows.reboot.readiness import ask_shutdown
 from support.operations.acts import rolling_reboot
 from support.operations.scene import living
 from support.storage.recordings import results
@@ -74,7 +74,7 @@ async def test_the_node_with_the_admin_key_answers_for_the_others(backend, prefi
     backend.serve(OSD)
     backend.give_key("alpha", "no-keyring")
     backend.give_key("charlie", state, prefix)
-    shutdown = await ask_shutdown(backend, "alpha")
+    shutdown = await judge_node_shutdown(backend, "alpha")
     assert not shutdown.unchecked and not shutdown.warnings
     assert any("unsafe to stop" in each for each in shutdown.waits) is (state != "healthy")
     found = await audit(backend, report=await examine(backend, is_thorough=True))
@@ -92,13 +92,13 @@ async def test_a_late_answer_of_the_node_with_the_key_is_waited_for(backend):
     backend.serve(OSD)
     backend.give_key("charlie", "healthy")
     backend.answers["charlie"]["ceph osd"] = ProbeResult()
-    assert (await ask_shutdown(backend, "alpha")).waits
+    assert (await judge_node_shutdown(backend, "alpha")).waits
 
 
 async def test_degraded_data_is_waited_for_with_the_guests_key_alone(backend):
     backend.serve(OSD)
     backend.tell("ceph-health 1", results("ceph", "osd-down")["ceph-health 1"].stdout)
-    [wait] = (await ask_shutdown(backend, "alpha")).waits
+    [wait] = (await judge_node_shutdown(backend, "alpha")).waits
     assert "Degraded" in wait
     assert "Degraded" in summary(await audit(backend, report=await examine(backend)), 0)
 
@@ -202,11 +202,11 @@ async def test_an_nfs_server_counts_unless_the_guests_use_another(backend, addre
 async def test_drbd_that_the_login_may_not_ask_is_not_taken_for_good(backend):
     on_drbd(backend, next(backend.world.state.on("alpha")).id, "?")
     backend.tell("user", "1000\n")
-    [question] = (await ask_shutdown(backend, "bravo")).unchecked
+    [question] = (await judge_node_shutdown(backend, "bravo")).unchecked
     assert "DRBD" in question
 
 
 async def test_a_node_without_ps_may_serve_storage_like_the_others(backend):
     backend.serve(OSD)
     backend.answers["alpha"]["processes"] = ProbeResult(127)
-    assert (await ask_shutdown(backend, "alpha")).unchecked
+    assert (await judge_node_shutdown(backend, "alpha")).unchecked

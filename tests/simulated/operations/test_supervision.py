@@ -20,7 +20,7 @@ from backends.operations.planning.completion import with_report
 from backends.operations.planning.proposal import Consent, Context
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.proposal import propose_move

@@ -8,7 +8,7 @@ from backends.analysis.moves.footprint import occupied_bytes
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.overview import PlanEdits
 from backends.operations.planning.proposal import Context
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.failback import find_returns

@@ -18,7 +18,7 @@ from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
 from backends.operations.workflows.change.batch import propose_changes
 from backends.operations.workflows.change.commands import plan_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.balance import propose_balance
 from backends.operations.workflows.move.proposal import propose_move

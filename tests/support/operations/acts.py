@@ -21,7 +21,7 @@ from backends.operations.progress import ProgressCallback
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.fence_test import propose_fence_test
 from backends.operations.workflows.fixes.catalog import VmFix
@@ -34,8 +34,8 @@ from backends.operations.workflows.move.proposal import (
     propose_move,
 )
 from backends.operations.workflows.move.queue import MoveQueue
+from backends.operations.workflows.reboot.plan import RollingRebootPlan
 from backends.operations.workflows.reboot.proposal import propose_end, propose_reboot, propose_rest
-from backends.operations.workflows.reboot.schedule import RollingRebootPlan
 from backends.operations.workflows.rescue import propose_rescue
 from backends.operations.workflows.unstandby import propose_unstandby
 

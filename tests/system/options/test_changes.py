@@ -12,7 +12,7 @@ from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.operations.checks.side_effects import predict_side_effects
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.pacemaker.cib.edits import apply_commands
 from support.options.clusters import Options, cluster

@@ -9,7 +9,7 @@ from backends.analysis.moves.verdict import assess_move, refusal
 from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.plan import (
     EvacuationWay,
     Outcome,
     make_evacuation_plan,

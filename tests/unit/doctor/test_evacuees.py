@@ -9,13 +9,14 @@ from backends.model.cluster import Cluster
 from backends.model.findings import Finding, MigrationPath, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
+from backends.operations.workflows.evacuation.plan import (
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
     Outcome,
 )
-from backends.operations.workflows.evacuation.prediction import adjust_evacuation, plan_evacuation
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.doctor.cases import vm
 from support.faulty_cluster import Faulty
 from support.virtual_clock import virtually

@@ -12,12 +12,13 @@ from backends.model.huge_pages import FreePages, HugePages, PageBudget
 from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
+from backends.operations.workflows.evacuation.plan import (
     EvacuationWay,
     Outcome,
     make_evacuation_plan,
 )
-from backends.operations.workflows.evacuation.prediction import adjust_evacuation, plan_evacuation
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.doctor.cases import GiB, make, only, resource, vm
 from support.faulty_cluster import Faulty
 from support.virtual_clock import virtually

@@ -8,7 +8,7 @@ from backends.doctor.checks.network import certificates, membership
 from backends.doctor.checks.storage import locking
 from backends.doctor.examine import judge
 from backends.model.findings import TROUBLE
-from backends.operations.workflows.reboot.readiness import list_lost_redundancy
+from backends.operations.workflows.reboot.examination import list_lost_redundancy
 from support.doctor.cases import lines
 from support.storage.recordings import outdated, replay
 

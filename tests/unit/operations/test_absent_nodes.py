@@ -6,8 +6,11 @@ from backends.model.cluster import NodeState
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
-from backends.operations.workflows.reboot.readiness import require_no_departure
-from backends.operations.workflows.reboot.schedule import why_not_now, why_reboots_harm
+from backends.operations.workflows.reboot.examination import require_no_departure
+from backends.operations.workflows.reboot.preconditions import (
+    why_cannot_leave_service,
+    why_reboots_harm,
+)
 from support.core.clusters import make_cluster
 
 NAMES = ("alpha", "bravo", "charlie", "delta", "echo")
@@ -33,7 +36,7 @@ def with_bravo(state, size=5):
     ],
 )
 def test_whether_a_second_node_may_leave(state, size, voters, reason):
-    found = why_not_now(with_bravo(state, size), "alpha", "", voters)
+    found = why_cannot_leave_service(with_bravo(state, size), "alpha", "", voters)
     assert found is None if reason is None else reason in found
 
 

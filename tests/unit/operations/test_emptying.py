@@ -17,15 +17,19 @@ from backends.model.impact import CANNOT_RUN, Effect, Impact, Start
 from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, VerdictKind
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.cleanup import has_move_constraint
+from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
+from backends.operations.workflows.evacuation.plan import (
     EvacuationWay,
     Outcome,
+    list_vms_on,
     make_evacuation_plan,
-    on_node,
 )
-from backends.operations.workflows.evacuation.prediction import adjust_evacuation, objection
-from backends.operations.workflows.evacuation.standby import has_move_constraint
-from backends.operations.workflows.reboot.schedule import voters, why_not_now
+from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
+from backends.operations.workflows.reboot.preconditions import (
+    list_standby_voters,
+    why_cannot_leave_service,
+)
 from support.operations.states import (
     BLOCKED,
     HEALTHY,
@@ -66,11 +70,11 @@ UNFIT_CLUSTERS = [
     ],
 )
 def test_evacuation_is_refused_if_no_vm_could_leave_safely(cluster, reason):
-    assert reason in objection(cluster, "alpha")
+    assert reason in why_cannot_evacuate(cluster, "alpha")
 
 
 def test_empty_node_needs_no_libvirt_for_its_evacuation():
-    assert objection(with_node(HEALTHY, "charlie", **NO_LIBVIRT), "charlie") is None
+    assert why_cannot_evacuate(with_node(HEALTHY, "charlie", **NO_LIBVIRT), "charlie") is None
 
 
 @pytest.mark.parametrize(
@@ -91,18 +95,18 @@ def test_empty_node_needs_no_libvirt_for_its_evacuation():
     ],
 )
 def test_no_node_leaves_a_cluster_that_is_in_trouble(cluster, reason):
-    assert reason in why_not_now(cluster, "alpha", "ann", standby=["charlie"])
+    assert reason in why_cannot_leave_service(cluster, "alpha", "ann", standby=["charlie"])
 
 
 def test_only_an_empty_member_in_standby_counts_as_a_voter():
     cluster = with_node(with_node(HEALTHY, "bravo", **STANDBY), "charlie", **STANDBY)
-    assert voters(cluster) == ("charlie",)
-    assert not voters(with_node(cluster, "charlie", kind=NodeKind.REMOTE))
+    assert list_standby_voters(cluster) == ("charlie",)
+    assert not list_standby_voters(with_node(cluster, "charlie", kind=NodeKind.REMOTE))
 
 
 @pytest.mark.parametrize("facts", [{"node": "charlie"}, {"nodes": ("alpha", "charlie")}])
 def test_vm_that_is_half_on_a_node_counts_as_being_there(facts):
-    assert on_node(with_vm(HEALTHY, **facts), "charlie")
+    assert list_vms_on(with_vm(HEALTHY, **facts), "charlie")
 
 
 BAD_TARGET = with_node(HEALTHY, "bravo", **NO_LIBVIRT)
@@ -216,4 +220,4 @@ def test_only_a_preference_for_the_target_is_the_constraint_of_a_move(node, kind
 )
 def test_reboot_passes_only_a_failure_that_is_over(cluster, name, may_go_on):
     cluster = replace(cluster, failures=(Failure(name, "bravo", "monitor", 7, "", 1.0),))
-    assert (why_not_now(cluster, "alpha", "ann") is None) is may_go_on
+    assert (why_cannot_leave_service(cluster, "alpha", "ann") is None) is may_go_on

@@ -16,7 +16,7 @@ from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
 from backends.model.text import all_of, any_of, moment_text, some_of
-from backends.operations.workflows.fence_test import last_fencings
+from backends.operations.workflows.fence_test import read_last_fencings
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.formats.audit import audit_document
@@ -58,7 +58,7 @@ async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, str
     async with backend:
         report = await examine(backend, is_thorough=True)
         found = await with_authors(backend, await ask(backend, pairs=pairs, report=report))
-        return found, await last_fencings(backend, Journal.default()), backend.cluster.name
+        return found, await read_last_fencings(backend, Journal.default()), backend.cluster.name
 
 
 def _show_fencings(fenced: Fencings, now: float) -> None:

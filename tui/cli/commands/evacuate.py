@@ -13,15 +13,15 @@ from backends.model.replace import replace
 from backends.operations.planning.proposal import AnyProposal
 from backends.operations.states import require_node
 from backends.operations.workflows.evacuation.abandoned import find_left_behind, propose_revert
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
     EvacuationWay,
     describe_leftovers,
-    on_node,
+    list_vms_on,
 )
-from backends.operations.workflows.evacuation.prediction import wait_until_plannable
+from backends.operations.workflows.evacuation.preconditions import wait_until_plannable
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
-from backends.operations.workflows.evacuation.standby import describe_kept
+from backends.operations.workflows.evacuation.result import describe_kept
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import action_document
 from tui.cli.formats.proposal import actions_document, eta_document
@@ -86,7 +86,7 @@ async def _evacuate(
     await cli.prepare()
     await wait_until_plannable(backend, node, cli.printer.print_text)
     cluster = backend.cluster
-    if require_node(cluster, node).state is NodeState.STANDBY and not on_node(cluster, node):
+    if require_node(cluster, node).state is NodeState.STANDBY and not list_vms_on(cluster, node):
         if leftovers := "; ".join(describe_leftovers(cluster, node)):
             raise WorkflowFailed(f"{node} is in standby, but not empty: {leftovers}")
         await _finish_abandoned(node, way, cli)
@@ -137,7 +137,7 @@ def _require_standby(backend: Backend, plan: EvacuationPlan, fix: str) -> None:
     """For scripts, exit code 0 means that the node may be switched off."""
     cluster, node = backend.cluster, plan.node
     if not require_node(cluster, node).standby:
-        vms = [vm.id for vm in on_node(cluster, node)]
+        vms = [vm.id for vm in list_vms_on(cluster, node)]
         stay = f"{', '.join(vms) or 'no VM'} {'stay' if len(vms) > 1 else 'stays'}"
         kept = describe_kept(cluster, {move.vm: move.node for move in plan.moves})
         raise WorkflowFailed(
@@ -177,5 +177,5 @@ def _standing_words(backend: Backend, node: str) -> str:
     cluster = backend.cluster
     if cluster.stale_pacemaker() is not None:
         return f"the state of {node} is not known"
-    still = ", ".join(vm.id for vm in on_node(cluster, node))
+    still = ", ".join(vm.id for vm in list_vms_on(cluster, node))
     return f"still on {node}: {still}" if still else f"nothing is left on {node}"

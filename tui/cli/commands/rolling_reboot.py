@@ -19,13 +19,15 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.planning.proposal import Context, Level, Remark
 from backends.operations.progress import Progress
+from backends.operations.workflows.reboot.examination import Examination, find_problems
 from backends.operations.workflows.reboot.journal import (
     GIVE_UP,
     GO_ON,
     find_left_off,
-    unfinished_reboot,
+    find_unfinished_reboot,
 )
-from backends.operations.workflows.reboot.outdated import outdated as outdated_nodes
+from backends.operations.workflows.reboot.outdated import find_outdated_nodes as outdated_nodes
+from backends.operations.workflows.reboot.plan import RollingRebootPlan
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import (
     RebootProposal,
@@ -34,8 +36,6 @@ from backends.operations.workflows.reboot.proposal import (
     propose_reboot,
     propose_rest,
 )
-from backends.operations.workflows.reboot.readiness import Examination, find_problems
-from backends.operations.workflows.reboot.schedule import RollingRebootPlan
 from tui.cli.completion import lists_of_vms, names_of
 from tui.cli.context import takes_session
 from tui.cli.formats.proposal import eta_document
@@ -239,7 +239,7 @@ def _words(command: str) -> tuple[str, ...]:
 
 async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
     backend, journal, given = cli.backend, cli.context.journal, cli.given
-    if unfinished_reboot(journal, backend.cluster) is not None:
+    if find_unfinished_reboot(journal, backend.cluster) is not None:
         raise Refused(
             "an earlier rolling reboot has not ended",
             fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
@@ -332,7 +332,9 @@ async def _decided(
 def _report_if_over(cli: Invocation) -> bool:
     """Say so if nobody has a rolling reboot under way, and return whether that is the case."""
     cluster, journal = cli.backend.cluster, cli.context.journal
-    if unfinished_reboot(journal, cluster) or any(node.rolling_reboot for node in cluster.nodes):
+    if find_unfinished_reboot(journal, cluster) or any(
+        node.rolling_reboot for node in cluster.nodes
+    ):
         return False
     cli.report_needless(_subject(cli.backend, journal), "there is no unfinished rolling reboot")
     return True
@@ -367,7 +369,7 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
 
     def require_all() -> None:
         """For scripts, exit code 0 means that all nodes were rebooted."""
-        if plan.left_out and unfinished_reboot(journal, backend.cluster) is None:
+        if plan.left_out and find_unfinished_reboot(journal, backend.cluster) is None:
             raise WorkflowFailed(f"not rebooted, as planned: {', '.join(plan.left_out)}")
 
     document, subject = plan_document(plan) | eta_document(proposal), _subject(backend, journal)
@@ -395,7 +397,7 @@ def _subject(backend: Backend, journal: Journal) -> Subject:
         cluster = backend.cluster
         known = cluster.nodes if cluster.stale_pacemaker() is None else ()
         return {
-            "finished": unfinished_reboot(journal, cluster) is None,
+            "finished": find_unfinished_reboot(journal, cluster) is None,
             "nodes": [
                 {"node": n.name, "state": n.state.value, "due": n.rolling_reboot is not None}
                 for n in known

@@ -9,11 +9,12 @@ import click
 from backends.backend import Backend
 from backends.model.durations import duration_s
 from backends.model.replace import replace
-from backends.operations.workflows.power.nodes import list_members, order_nodes
+from backends.operations.workflows.power.nodes import order_nodes
 from backends.operations.workflows.power.start.at_boot import NOT_SHUT_DOWN, why_needless
 from backends.operations.workflows.power.start.membership import require_no_missed_shutdown
 from backends.operations.workflows.power.start.plan import AT_ONCE, WAIT_S, StartOptions
 from backends.operations.workflows.power.start.proposal import propose_start
+from backends.operations.workflows.reboot.preconditions import list_members
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_harmless_options

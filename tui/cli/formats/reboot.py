@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.operations.workflows.reboot.schedule import WAY, RollingRebootPlan
+from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan
 
 
 def plan_document(plan: RollingRebootPlan) -> dict[str, object]:

@@ -26,7 +26,7 @@ from backends.operations.planning.proposal import (
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import why_unpredictable
-from backends.operations.workflows.evacuation.standby import list_unmet
+from backends.operations.workflows.evacuation.result import list_unmet
 from backends.operations.workflows.move.clear import needs_recovery
 
 _PURPOSE = "remove the constraints of an abandoned evacuation"
@@ -48,6 +48,7 @@ def find_left_behind(cluster: Cluster, node: str) -> tuple[Record, ...]:
 
 
 def _is_of_evacuation(cluster: Cluster, record: Record, node: str) -> bool:
+    """Return whether an evacuation of this node has written the record."""
     if record.evacuates is not None:
         return record.evacuates == node
     # Earlier releases do not name the node, but the history shows where the VM came from.
@@ -104,7 +105,7 @@ async def propose_revert(context: Context, node: str) -> Proposal[None]:
     draft = Proposal(
         context=context,
         plan=None,
-        run=_run,
+        run=_run_revert,
         goal=partial(list_unmet, node),
         name=node,
         title=f"Finish the abandoned evacuation of {node}",
@@ -122,7 +123,8 @@ async def propose_revert(context: Context, node: str) -> Proposal[None]:
     return await complete(draft)
 
 
-async def _run(proposal: AnyProposal, run: Run) -> None:
+async def _run_revert(proposal: AnyProposal, run: Run) -> None:
+    """Remove what the abandoned evacuation has left. Raises `WorkflowFailed` if that stays."""
     node = proposal.name
     if kept := await revert_left_behind(run.allowing(proposal.stakes.stopped), node):
         raise WorkflowFailed(kept, fix="`vmferry clear VM` shows what would happen without them")

@@ -16,7 +16,7 @@ from backends.model.overview import PlanEdits
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.states import require_vm
-from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.move.planner import (
     Goal,
     IsAllowed,
@@ -61,7 +61,7 @@ class EmptyNode(Goal):
         the scheduler's. Other nodes are asked about only if those will not do."""
         planned = {each.resource: each.target for each in self._standby} | dict(wished)
         first = {}
-        for vm in on_node(self._cluster, self._node):
+        for vm in list_vms_on(self._cluster, self._node):
             if vm.live_migration.possible is False or vm.id in self._edits.left_out:
                 continue
             if target := planned.get(vm.id):
@@ -70,14 +70,15 @@ class EmptyNode(Goal):
         asked = [vm for vm in first if vm not in preferred or self._edits.targets]
         self._verdicts = await self._preview(asked)
         self._demands = [*self._list_demands([*first], preferred)]
-        if (await self._place(self._demands)).misfits:
+        if (await self._place_demands(self._demands)).misfits:
             self._verdicts |= await self._preview([vm for vm in first if vm not in asked])
             self._demands = [*self._list_demands([*first], preferred)]
         return preferred
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
-        demands = [_restrict(each, is_allowed) for each in self._demands]
-        placement = await self._place(demands)
+        """Choose an allowed target for each VM that can migrate live, and note the `misfits`."""
+        demands = [_restrict_nodes(each, is_allowed) for each in self._demands]
+        placement = await self._place_demands(demands)
         # Ordinary memory can be overcommitted, but huge pages cannot.
         on_pages = self._report.huge_pages.needs
         misfits = {vm: node for vm, node in placement.misfits.items() if vm not in on_pages}
@@ -163,12 +164,12 @@ class EmptyNode(Goal):
             _CHOSEN if chosen else _LIVE,
         )
 
-    async def _place(self, demands: Sequence[Demand]) -> Placement:
+    async def _place_demands(self, demands: Sequence[Demand]) -> Placement:
         """Place these VMs, and leave room for those that only the standby moves."""
         demands = [each for each in demands if each.nodes]
         decided = {vm.id for each in demands for vm in each.vms} | self._edits.left_out
         actions = {each.resource: each for each in self._standby}
-        for vm in on_node(self._cluster, self._node):
+        for vm in list_vms_on(self._cluster, self._node):
             action = actions.get(vm.id)
             if vm.id in decided or action is None or action.target is None:
                 continue
@@ -186,12 +187,14 @@ def _only_migrates(verdict: Verdict) -> bool:
     )
 
 
-def _restrict(demand: Demand, is_allowed: IsAllowed) -> Demand:
+def _restrict_nodes(demand: Demand, is_allowed: IsAllowed) -> Demand:
+    """Return the demand with only the nodes that are allowed for all its VMs."""
     nodes = (node for node in demand.nodes if all(is_allowed(vm.id, node) for vm in demand.vms))
     return replace(demand, nodes=tuple(nodes))
 
 
 def _describe_refusal(node: str, verdict: Verdict | None) -> str:
+    """Say why a VM cannot go to the node that the operator has chosen."""
     if verdict is None:
         return f"the scheduler gave no result for {node}"
     return "; ".join(verdict.reasons) or f"{node} cannot take it together with the other VMs"

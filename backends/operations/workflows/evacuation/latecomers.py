@@ -16,12 +16,12 @@ from backends.model.plan import Action, ActionKind
 from backends.operations.checks.bystanders import warn_of_stopped_storage
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.sending.run import Run
-from backends.operations.workflows.evacuation.fates import on_node
+from backends.operations.workflows.evacuation.plan import list_vms_on
 
 
 async def find_latecomers(run: Run, intent: EvacuationIntent) -> list[Evacuee]:
-    """Return those that can migrate live, each with the target that the scheduler would choose.
-    Raises what `Backend.simulate` raises."""
+    """Return the newly arrived VMs that can migrate live, each with the target that the scheduler
+    would choose. Raises what `Backend.simulate` raises."""
     # A move would replace the constraint with which a colleague has sent the VM here.
     vms = [vm for vm in _list_unforeseen(run, intent) if not is_preferred_on(vm, intent.node)]
     if not vms:
@@ -49,8 +49,9 @@ async def require_safe_departure(run: Run, intent: EvacuationIntent) -> None:
 
 
 def _list_unforeseen(run: Run, intent: EvacuationIntent) -> list[VM]:
+    """Return the VMs on the node that the plan did not expect there."""
     foreseen = {each.vm for each in intent.evacuees} | {each.vm for each in run.forecasts}
-    return [vm for vm in on_node(run.cluster, intent.node) if vm.id not in foreseen]
+    return [vm for vm in list_vms_on(run.cluster, intent.node) if vm.id not in foreseen]
 
 
 async def _predict_live_targets(run: Run, node: str) -> dict[str, str]:
@@ -63,4 +64,5 @@ async def _predict_live_targets(run: Run, node: str) -> dict[str, str]:
 
 
 async def _predict_standby(run: Run, node: str) -> tuple[Action, ...]:
+    """Return what Pacemaker would do if the node went into standby now."""
     return await predict_side_effects(run.backend, [node_commands.standby(node, on=True)])

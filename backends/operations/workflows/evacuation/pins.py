@@ -45,7 +45,7 @@ async def plan_pins(
     names = drifting | {vm.id for vm in cluster.vms if vm.stickiness == 0 and vm.node != node}
     forced: set[str] = set()
     while True:
-        vms = _list_running(cluster, names - forced)
+        vms = _list_movable(cluster, names - forced)
         pins = {vm.id: vm.nodes[0] for vm in vms}
         if not pins:
             return {}, moves.actions
@@ -69,7 +69,7 @@ def list_displaced(cluster: Cluster, node: str, actions: Sequence[Action]) -> se
     return others & {each.resource for each in actions}
 
 
-def _list_running(cluster: Cluster, names: Iterable[str]) -> list[VM]:
+def _list_movable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
     """Return those of these VMs that can be pinned, and that Pacemaker could move."""
     vms = list_pinnable(cluster, sorted(names))
     return [vm for vm in vms if vm.managed and not vm.maintenance and vm.nodes == (vm.node,)]
@@ -78,14 +78,14 @@ def _list_running(cluster: Cluster, names: Iterable[str]) -> list[VM]:
 async def set_pins(run: Run, node: str, pins: Pins) -> None:
     """Set these pins in one write, and take over those that the node's last evacuation has left.
     Raises what `Run.change` raises."""
-    if left := _find_left(run, node):
+    if left := _find_earlier_pins(run, node):
         run.entry.note(_PINNED, "the last evacuation has left pins", places=tuple(left.items()))
     if not pins:
         return
 
     def list_due(cluster: Cluster) -> dict[str, str]:
         # A colleague may have moved a VM since the plan. Its pin would move it back.
-        return {vm.id: pins[vm.id] for vm in _list_running(cluster, pins) if vm.node == pins[vm.id]}
+        return {vm.id: pins[vm.id] for vm in _list_movable(cluster, pins) if vm.node == pins[vm.id]}
 
     def list_edits(cluster: Cluster) -> list[Command]:
         due = list_due(cluster)
@@ -102,7 +102,8 @@ def find_pins(run: Run) -> Pins:
     return _read_pins(run.cluster, run.entry.notes, _PINNED)
 
 
-def _find_left(run: Run, node: str) -> Pins:
+def _find_earlier_pins(run: Run, node: str) -> Pins:
+    """Return the pins that the node's last evacuation has left, and that are still set."""
     if not any(has_pin(vm, vm.node) for vm in run.cluster.vms if vm.node):
         return {}  # This spares the search of the journal.
     for intent, lines in run.journal.finished_entries(run.cluster):
@@ -112,6 +113,7 @@ def _find_left(run: Run, node: str) -> Pins:
 
 
 def _read_pins(cluster: Cluster, notes: Iterable[Note], stage: str) -> Pins:
+    """Return the pins that the journal's notes of this stage name, if they are still set."""
     noted: dict[str, str] = {}
     for note in notes:
         if note.stage == stage:
@@ -119,7 +121,7 @@ def _read_pins(cluster: Cluster, notes: Iterable[Note], stage: str) -> Pins:
     return {vm: node for vm, node in noted.items() if has_pin(cluster.vm(vm), node)}
 
 
-def list_removals(run: Run, vms: Iterable[str]) -> list[Command]:
+def list_pin_removals(run: Run, vms: Iterable[str]) -> list[Command]:
     """Return the edits that remove the pins of these VMs."""
     pins, edits = find_pins(run), []
     for vm in vms:
@@ -134,15 +136,17 @@ async def remove_pins(run: Run, *, may_migrate: bool) -> None:
     vms = await _choose_removable(run, may_migrate=may_migrate)
     if vms:
         with suppress(Refused):  # The last line names the pins that stay.
-            await run.allowing(()).change(lambda _: list_removals(run, vms), Stage.CLEARING)
+            await run.allowing(()).change(lambda _: list_pin_removals(run, vms), Stage.CLEARING)
     if kept := find_pins(run):
         run.entry.note(_KEPT, "pins remain", places=tuple(kept.items()))
 
 
 async def _choose_removable(run: Run, *, may_migrate: bool) -> list[str]:
+    """Return the VMs whose pins can go without stopping a guest, and without a migration unless
+    `may_migrate`."""
     vms = [*find_pins(run)]
     while vms:
-        actions = await predict_side_effects(run.backend, list_removals(run, vms), at_once=True)
+        actions = await predict_side_effects(run.backend, list_pin_removals(run, vms), at_once=True)
         if list_arrivals(actions) and not may_migrate:
             return []
         stopped = {*stopped_guests(run.cluster, actions)}

@@ -46,21 +46,21 @@ from backends.operations.workflows.evacuation.abandoned import (
     list_removals,
     revert_left_behind,
 )
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.parallelism import choose_at_once
+from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
     EvacuationWay,
     Outcome,
     describe_strays,
-    on_node,
+    list_vms_on,
 )
+from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
 from backends.operations.workflows.evacuation.prediction import (
-    objection,
     plan_evacuation,
     without_harmful_moves,
 )
+from backends.operations.workflows.evacuation.result import describe_remaining, list_unmet
 from backends.operations.workflows.evacuation.run import Evacuation, finish_evacuation
-from backends.operations.workflows.evacuation.standby import describe_remaining, list_unmet
-from backends.operations.workflows.evacuation.width import choose_at_once
 from backends.operations.workflows.move.queue import MoveQueue
 
 _FATES = {Outcome.REBOOT: Fate.RESTARTS, Outcome.STOP: Fate.STOPS, Outcome.STAY: Fate.STAYS}
@@ -78,10 +78,10 @@ async def propose_evacuation(
     """Propose to empty a node. `on_queue` receives the queue of moves before the queue runs. Raises
     what `plan_evacuation` raises."""
     backend = context.backend
-    if reason := objection(await backend.wait_for_answer(), node):
+    if reason := why_cannot_evacuate(await backend.wait_for_answer(), node):
         raise Refused(reason, where=node)
     edits = context.edits if way is EvacuationWay.VM_BY_VM else NO_EDITS
-    able = [vm for vm in on_node(backend.cluster, node) if vm.live_migration.possible]
+    able = [vm for vm in list_vms_on(backend.cluster, node) if vm.live_migration.possible]
     sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
     try:
         context = await with_report(context, awaits_jobs=True)

@@ -18,30 +18,31 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
-from backends.operations.workflows.evacuation.fates import (
+from backends.operations.workflows.evacuation.cleanup import (
+    clear_constraints,
+    has_any_vm_left,
+    has_move_constraint,
+    wait_for_copies,
+)
+from backends.operations.workflows.evacuation.latecomers import find_latecomers
+from backends.operations.workflows.evacuation.pins import find_pins, remove_pins, set_pins
+from backends.operations.workflows.evacuation.plan import (
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
     Outcome,
-    on_node,
+    list_vms_on,
 )
-from backends.operations.workflows.evacuation.latecomers import find_latecomers
-from backends.operations.workflows.evacuation.pins import find_pins, remove_pins, set_pins
-from backends.operations.workflows.evacuation.prediction import objection
-from backends.operations.workflows.evacuation.standby import (
-    clear,
+from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
+from backends.operations.workflows.evacuation.result import (
     close_and_report,
     describe_remaining,
     describe_stopped_queue,
     finish_partial,
-    follow,
     give_up,
-    has_move_constraint,
-    moved_by,
-    still_there,
-    to_standby,
-    wait_for_copies,
+    list_still_on_node,
 )
+from backends.operations.workflows.evacuation.standby import enter_standby, follow_departures
 from backends.operations.workflows.move.control import ABORTED
 from backends.operations.workflows.move.queue import MoveQueue, within
 
@@ -76,7 +77,7 @@ class Evacuation:
             moves = [
                 replace(move, reboots=consented)
                 for move in plan.moves
-                if _is_on(run.cluster, move.vm, plan.node)
+                if _is_still_on(run.cluster, move.vm, plan.node)
             ]
             self.queue = MoveQueue(
                 run.backend, moves, within(run), limit=plan.at_once, advised=advised
@@ -103,7 +104,7 @@ class Evacuation:
     def _require_possible(self, cluster: Cluster) -> None:
         """Raise `Refused` if the node cannot be evacuated now, or not in the chosen way."""
         plan, way = self._plan, self._way
-        if reason := objection(cluster, plan.node):
+        if reason := why_cannot_evacuate(cluster, plan.node):
             raise Refused(reason, where=plan.node)
         if way is EvacuationWay.VM_BY_VM:
             return  # Unlike a standby, it can leave VMs behind.
@@ -125,7 +126,7 @@ class Evacuation:
             target = planned.goes_to(self._way)
             removed = self._list_removable(vm, target)
             evacuees.append(Evacuee(vm.id, target, vm.id in confirmed, calls(vm), removed))
-        evacuees += _left_of_the_last(cluster, self._run.journal, self._plan)
+        evacuees += _list_earlier_evacuees(cluster, self._run.journal, self._plan)
         return tuple(evacuees)
 
     def _list_staying(self) -> list[EvacuatedVM]:
@@ -139,6 +140,7 @@ class Evacuation:
         return spared + unmoved
 
     def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
+        """Return the VM's present constraints that its move to `target` may remove."""
         if vm.node not in (None, self._plan.node):
             return ()  # A colleague has moved it while the plan was open, perhaps to that target.
         return removable(vm, target, self._run.bans)
@@ -146,7 +148,7 @@ class Evacuation:
     async def _carry_out(self, run: Run, intent: EvacuationIntent) -> None:
         """Move the VMs, then put the node into standby unless some have to stay, and report."""
         node, queue = intent.node, self.queue
-        residents = {vm.id for vm in on_node(run.cluster, node)}
+        residents = {vm.id for vm in list_vms_on(run.cluster, node)}
         try:
             await set_pins(run, node, self._plan.pins if queue is not None else {})
             if queue is not None:
@@ -164,10 +166,10 @@ class Evacuation:
 
         if queue is not None:
             intent = await self._move_latecomers(run, intent)
-        intent = await to_standby(run, intent, self._before_standby)
+        intent = await enter_standby(run, intent, self._before_standby)
         if late_stops:
             run = run.allowing(intent.consented)
-        await _finish(run, intent)
+        await _finish_after_standby(run, intent)
 
     def _why_no_standby(
         self, cluster: Cluster, residents: Collection[str], late_stops: Collection[str]
@@ -179,11 +181,11 @@ class Evacuation:
             return describe_stopped_queue(cluster, node)
 
         staying = self._list_staying()
-        if remaining := still_there(cluster, node, staying):
+        if remaining := list_still_on_node(cluster, node, staying):
             reasons = []
             if own := [each for each in remaining if each.vm in residents]:
                 reasons.append(describe_remaining(node, own))
-            for vm in on_node(cluster, node):
+            for vm in list_vms_on(cluster, node):
                 if vm.id not in residents:
                     reasons.append(f"{vm.id} has migrated onto {node} to make room")
             return "; ".join(reasons)
@@ -198,7 +200,7 @@ class Evacuation:
         run, node = self._run, self._plan.node
         here = {
             vm.id
-            for vm in on_node(run.cluster, node)
+            for vm in list_vms_on(run.cluster, node)
             if not vm.is_disabled and not is_preferred_on(vm, node)
         }
         skipped = queue.state.having(ItemState.SKIPPED)
@@ -224,15 +226,15 @@ class Evacuation:
         return intent
 
 
-def _is_on(cluster: Cluster, name: str, node: str) -> bool:
-    """Return whether the VM is still there. It may have left while the plan was open."""
+def _is_still_on(cluster: Cluster, name: str, node: str) -> bool:
+    """Return whether the VM is still on the node. It may have left while the plan was open."""
     vm = cluster.vm(name)
     return vm is not None and vm.node == node
 
 
-def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacuee, ...]:
-    """The VMs that were on the node when it was last evacuated, even if that took several attempts.
-    The result is empty if the journal no longer has them."""
+def read_last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacuee, ...]:
+    """Return the VMs that were on the node when it was last evacuated, even if that took several
+    attempts. The result is empty if the journal no longer has them."""
     found: list[Evacuee] = []
     for intent in journal.finished(cluster):
         if isinstance(intent, EvacuationIntent) and intent.node == node:
@@ -242,13 +244,13 @@ def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacue
     return tuple({evacuee.vm: evacuee for evacuee in reversed(found)}.values())
 
 
-def _left_of_the_last(
+def _list_earlier_evacuees(
     cluster: Cluster, journal: Journal, plan: EvacuationPlan
 ) -> Iterator[Evacuee]:
-    """The VMs that a constraint of an earlier, incomplete evacuation still keeps away from the
-    node."""
+    """Yield the VMs that a constraint of an earlier, incomplete evacuation still keeps away from
+    the node."""
     here = {leaving.vm for leaving in plan.vms}
-    for evacuee in last_evacuees(journal, cluster, plan.node):
+    for evacuee in read_last_evacuees(journal, cluster, plan.node):
         vm = cluster.vm(evacuee.vm)
         if vm is not None and vm.id not in here and has_move_constraint(vm, evacuee.target):
             own = (each for each in vm.constraints if each.kind is ConstraintKind.PREFER)
@@ -264,18 +266,19 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
     await run.wait_for_migrations()
     known = run.cluster.node(intent.node)
     if known is None or known.standby:
-        await _finish(run, intent)
+        await _finish_after_standby(run, intent)
         return
-    if not moved_by(run, intent):
+    if not has_any_vm_left(run, intent):
         await remove_pins(run, may_migrate=True)
-    if not moved_by(run, intent) and not find_pins(run):
+    if not has_any_vm_left(run, intent) and not find_pins(run):
         run.entry.close("nothing had moved")
         run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
     else:
         await give_up(run, intent, WorkflowFailed("the evacuation ended early"))
 
 
-async def _finish(run: Run, intent: EvacuationIntent) -> None:
-    outcomes = await follow(run, intent)
-    await clear(run, intent)
+async def _finish_after_standby(run: Run, intent: EvacuationIntent) -> None:
+    """Wait until the node is empty, remove the constraints, and report the result."""
+    outcomes = await follow_departures(run, intent)
+    await clear_constraints(run, intent)
     close_and_report(run, intent, outcomes)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.power.state import list_services
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
 from backends.model.commands import (
     cib_commands,
@@ -24,9 +25,11 @@ from backends.operations.workflows.change.resources import ROLE
 from backends.operations.workflows.reboot.rejoin import list_promoted
 
 Write = tuple[Command, ...]
+"""The commands of one change of the CIB."""
 
 
 def count_vms(names: Collection[str]) -> str:
+    """Return `1 VM`, or `3 VMs`."""
     return "1 VM" if len(names) == 1 else f"{len(names)} VMs"
 
 
@@ -54,29 +57,33 @@ def list_due_vms(cluster: Cluster) -> list[VM]:
     return [vm for vm in cluster.vms if not vm.is_disabled and not why_unstoppable(cluster, vm)]
 
 
-def list_services(cluster: Cluster) -> list[Resource]:
-    """Return the storage and all other resources that stop after the VMs. Fence devices stay."""
-    return [
-        each
-        for each in cluster.resources
-        if each.kind in (ResourceKind.PRIMITIVE, ResourceKind.BUNDLE) and not each.is_fence_device
-        if all(above.kind is not ResourceKind.BUNDLE for above in _list_parents(cluster, each))
-    ]
+def list_services_to_stop(cluster: Cluster) -> list[Resource]:
+    """Return the storage and all other resources that are disabled after the VMs. Fence devices
+    stay, and the members of a bundle stop with it."""
+    return [each for each in list_services(cluster) if not _is_in_bundle(cluster, each)]
+
+
+def _is_in_bundle(cluster: Cluster, resource: Resource) -> bool:
+    """Return whether a bundle contains the resource."""
+    return any(each.kind is ResourceKind.BUNDLE for each in _list_parents(cluster, resource))
 
 
 def is_cloned(cluster: Cluster, resource: Resource) -> bool:
+    """Return whether the resource is a clone or a bundle, or part of one."""
     kinds = {each.kind for each in (resource, *_list_parents(cluster, resource))}
     return bool(kinds & {ResourceKind.CLONE, ResourceKind.BUNDLE})
 
 
 def _list_parents(cluster: Cluster, resource: Resource) -> Iterator[Resource]:
+    """Yield the group, clone or bundle that contains the resource, and what contains that."""
     if (parent := cluster.resource(resource.parent or "")) is not None:
         yield parent
         yield from _list_parents(cluster, parent)
 
 
 def _list_due_services(cluster: Cluster) -> Iterator[Resource]:
-    for each in list_services(cluster):
+    """Yield the services that are not disabled yet, by their own role or a parent's."""
+    for each in list_services_to_stop(cluster):
         roles = (one.own_target_role for one in (each, *_list_parents(cluster, each)))
         if not each.orphan and not is_stopped_role(next(filter(None, roles), None)):
             yield each
@@ -90,9 +97,9 @@ def stop_vms(
     starts_by_itself: bool = False,
     vms: Collection[VM] | None = None,
 ) -> Write:
-    """Disable all VMs in one transition, in which their orders hold and none migrates. The other
-    resources are marked now too, because some of them stop with a VM. Earlier marks are renewed.
-    `vms`: by default those that Pacemaker can stop."""
+    """Return the write that disables all VMs in one transition, in which their orders hold and none
+    migrates. The other resources are marked now too, because some of them stop with a VM. Earlier
+    marks are renewed. `vms`: by default those that Pacemaker can stop."""
     vms = list_due_vms(cluster) if vms is None else vms
     if not vms and cluster.stale_pacemaker():
         return ()
@@ -101,22 +108,23 @@ def stop_vms(
     services = [each for each in _list_due_services(cluster) if vms or each.id in marked]
     edits = (
         *_renew_marks(cluster, stamp),
-        *_mark(cluster, stamp, (*vms, *services)),
+        *_mark_resources(cluster, stamp, (*vms, *services)),
         *(resource_commands.set_meta(vm.id, ROLE, STOPPED_BY_SHUTDOWN) for vm in vms),
         *(constraint_commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
     )
     if not vms:
-        return _join("renew the marks of the shutdown", edits)
-    return _join("stop the VMs, and remember where they ran", edits)
+        return _join_edits("renew the marks of the shutdown", edits)
+    return _join_edits("stop the VMs, and remember where they ran", edits)
 
 
 def stop_services(
     cluster: Cluster, owner: Record, *, until: str = "", starts_by_itself: bool = False
 ) -> Write:
+    """Return the write that marks and disables the storage and all other services."""
     due = [*_list_due_services(cluster)]
-    marks = _mark(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
+    marks = _mark_resources(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
     stops = (resource_commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
-    return _join("stop storage and all other resources", (*marks, *stops))
+    return _join_edits("stop storage and all other resources", (*marks, *stops))
 
 
 def mark_nodes(
@@ -163,7 +171,9 @@ def _choose_stamp(
         return earlier  # An operator has shut the cluster down, and decides when it starts.
     if marks.starts_by_itself and owner.since > earlier.since:
         return replace(new, absent=earlier.absent)  # This ends a start that has written nothing.
-    return earlier if marks.starts_by_itself else replace(earlier, until=until or earlier.until)
+    if marks.starts_by_itself:
+        return earlier
+    return replace(earlier, until=until or earlier.until)
 
 
 def _list_absent(cluster: Cluster) -> tuple[str, ...]:
@@ -176,7 +186,8 @@ def _list_absent(cluster: Cluster) -> tuple[str, ...]:
 
 
 def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
-    """Renew the marks of stopped resources, and remove those that no longer apply."""
+    """Yield the edits that renew the marks of stopped resources, and remove those that no longer
+    apply."""
     for name in list_stopped_on_purpose(cluster):
         yield resource_commands.delete_meta(name, SHUTDOWN)
         yield constraint_commands.end_start_preference(name)
@@ -187,6 +198,7 @@ def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
 
 
 def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Command]:
+    """Yield the edits that give a resource's mark this stamp, unless it has it."""
     if mark.stamp == stamp:
         return
     yield resource_commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
@@ -194,8 +206,11 @@ def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Com
         yield resource_commands.set_meta(mark.resource, ROLE, STOPPED_BY_SHUTDOWN)
 
 
-def _mark(cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]) -> Iterator[Command]:
-    """Mark these resources. An earlier mark keeps its nodes, unless its resource runs again."""
+def _mark_resources(
+    cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]
+) -> Iterator[Command]:
+    """Yield the edits that mark these resources. An earlier mark keeps its nodes, unless its
+    resource runs again."""
     marks = {each.resource: each for each in cluster.shutdown.resources}
     promotions = list_promoted(cluster)
     # Services follow their VMs, so their places mean little while some VMs are shut down.
@@ -228,6 +243,7 @@ def list_stopped_on_purpose(cluster: Cluster) -> list[str]:
 
 
 def _read_role(cluster: Cluster, name: str) -> str | None:
+    """Return the `target-role` that is set on this VM or resource itself."""
     found = cluster.vm(name) or cluster.resource(name)
     return found.own_target_role if found else None
 
@@ -240,35 +256,39 @@ def list_homes(cluster: Cluster) -> dict[str, str]:
 
 
 def note_start(boot_ids: Sequence[str], kept: Collection[str], cluster: Cluster) -> Write:
-    """Note in the marks that a start has begun. A later shutdown removes that note."""
+    """Return the edits that note in the marks that a start has begun. A later shutdown removes that
+    note."""
     edits: list[Command] = []
     for mark in cluster.shutdown.resources:
         is_noted = mark.stamp.is_resumed and mark.stamp.boot_id in boot_ids
         if not is_noted and mark.resource not in kept:
             stamp = replace(mark.stamp, is_resumed=True, boot_id=next(iter(boot_ids), ""))
             edits += _restamp(cluster, mark, stamp)
-    return _join("note that the start has begun", edits)
+    return _join_edits("note that the start has begun", edits)
 
 
 def leave_to_operator(names: Collection[str], cluster: Cluster) -> Write:
-    """Keep a later boot from starting these resources."""
+    """Return the edits that keep a later boot from starting these resources."""
     edits: list[Command] = []
     for mark in cluster.shutdown.resources:
         if mark.resource in names:
             edits += _restamp(cluster, mark, replace(mark.stamp, starts_by_itself=False))
-    return _join("leave the rest of the start to an operator", edits)
+    return _join_edits("leave the rest of the start to an operator", edits)
 
 
 def start_services(cluster: Cluster, kept: Collection[str] = ()) -> Write:
+    """Return the write that enables the services which the shutdown disabled, except `kept`."""
     names = [name for name in list_disabled(cluster) if not cluster.vm(name) and name not in kept]
-    return _join("start storage and all other resources", _enable(cluster, names))
+    return _join_edits("start storage and all other resources", _enable(cluster, names))
 
 
 def start_vms(names: Collection[str], cluster: Cluster) -> Write:
-    return _join(f"start {some_of([*names])}", _enable(cluster, names))
+    """Return the write that enables these VMs, each with a preference for its earlier node."""
+    return _join_edits(f"start {some_of([*names])}", _enable(cluster, names))
 
 
 def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
+    """Yield the edits that restore the roles of these resources, and prefer their earlier nodes."""
     for mark in filter(None, map(list_disabled(cluster).get, names)):
         yield resource_commands.restore_meta(mark.resource, ROLE, mark.role)
         service = cluster.resource(mark.resource)
@@ -277,7 +297,8 @@ def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
 
 
 def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
-    """Remove the marks and preferences of all resources except `kept`, and restore their roles."""
+    """Return the edits that remove the marks and preferences of all resources except `kept`, and
+    restore their roles."""
     marks = [each for each in cluster.shutdown.resources if each.resource not in kept]
     disabled = list_disabled(cluster)
     edits = (
@@ -285,8 +306,9 @@ def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
         *(resource_commands.delete_meta(each.resource, SHUTDOWN) for each in marks),
         *(constraint_commands.end_start_preference(each.resource) for each in marks),
     )
-    return _join("remove the marks of the shutdown", edits)
+    return _join_edits("remove the marks of the shutdown", edits)
 
 
-def _join(purpose: str, edits: Iterable[Command]) -> Write:
+def _join_edits(purpose: str, edits: Iterable[Command]) -> Write:
+    """Join these edits into one write with this purpose."""
     return edit_marks.together(purpose, (replace(each, purpose=purpose) for each in edits))

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 
 from backends.backend import Backend
-from backends.model.cluster import Cluster, NodeKind
+from backends.model.cluster import Cluster
 from backends.model.commands import power_commands
 from backends.model.errors import CommandFailed, TimedOut, Unreachable, VmferryError, join_errors
 from backends.model.plan import Command
@@ -21,7 +21,8 @@ from backends.model.shutdown import NodeMark
 from backends.model.text import some_of
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.workflows.reboot.boot_id import boot_id, boot_ids
+from backends.operations.workflows.reboot.boot_id import read_boot_id, read_boot_ids
+from backends.operations.workflows.reboot.preconditions import list_members
 
 Round = list[Command]
 """Commands that are sent at the same time."""
@@ -31,11 +32,9 @@ _OFF_WITHIN_S = 120.0
 _ASK_EVERY_S = 2.0
 
 
-def list_members(cluster: Cluster) -> list[str]:
-    return [node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER]
-
-
 def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
+    """Return the commands that keep Pacemaker from starting at boot, and corosync too if a member
+    is missing."""
     members = list_members(cluster)
     marks = [each for each in nodes if each.node in members and each.was_enabled]
     if {*members} <= {each.node for each in nodes}:
@@ -45,26 +44,31 @@ def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
     return [
         power_commands.systemctl(each.node, "disable", unit)
         for each in marks
-        for unit in _list_enabled(each)
+        for unit in _list_enabled_units(each)
     ]
 
 
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
+    """Return the rounds that stop Pacemaker on these nodes, and then corosync."""
     members = [each for each in nodes if each.node in list_members(cluster)]
     return [
         [power_commands.systemctl(each.node, "stop", "pacemaker") for each in members],
-        [power_commands.systemctl(each.node, "stop", *_list_corosync(each)) for each in members],
+        [
+            power_commands.systemctl(each.node, "stop", *_list_corosync_units(each))
+            for each in members
+        ],
     ]
 
 
 def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
+    """Return the rounds that start Pacemaker Remote, then corosync, then Pacemaker."""
     marks, members = {each.node: each for each in cluster.shutdown.nodes}, list_members(cluster)
     nodes = [marks.get(name, NodeMark(name)) for name in names]
     remote = (e.node for e in nodes if "pacemaker_remote" in dict(e.units))
     return [
         [power_commands.systemctl(name, "start", "pacemaker_remote") for name in remote],
         [
-            power_commands.systemctl(e.node, "start", *_list_corosync(e))
+            power_commands.systemctl(e.node, "start", *_list_corosync_units(e))
             for e in nodes
             if e.node in members
         ],
@@ -73,16 +77,21 @@ def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
 
 
 def plan_enabling(cluster: Cluster, names: Collection[str]) -> Round:
+    """Return the commands that enable at boot what was enabled before the shutdown."""
     marks = (each for each in cluster.shutdown.nodes if each.node in names and each.was_enabled)
-    return [power_commands.systemctl(each.node, "enable", *_list_enabled(each)) for each in marks]
+    return [
+        power_commands.systemctl(each.node, "enable", *_list_enabled_units(each)) for each in marks
+    ]
 
 
-def _list_enabled(mark: NodeMark) -> list[str]:
-    units = ("pacemaker", *_list_corosync(mark))
+def _list_enabled_units(mark: NodeMark) -> list[str]:
+    """Return the node's cluster services that were enabled at boot before the shutdown."""
+    units = ("pacemaker", *_list_corosync_units(mark))
     return [unit for unit in units if (unit, "enabled") in mark.units]
 
 
-def _list_corosync(mark: NodeMark) -> list[str]:
+def _list_corosync_units(mark: NodeMark) -> list[str]:
+    """Return corosync's systemd unit, and that of the quorum device if the node has it."""
     return ["corosync", *(unit for unit, _ in mark.units if unit == "corosync-qdevice")]
 
 
@@ -104,14 +113,18 @@ async def try_round(run: Run, due: Round) -> list[str]:
 
 
 async def _send_until_answered(run: Run, command: Command) -> VmferryError | None:
-    """Repeat a `systemctl` without an answer. It then waits for the job that is running."""
+    """Send a command, and return its error, if any. Without an answer, repeat it while the node is
+    up: `systemctl` then waits for the job that is running."""
     end = time.monotonic() + run.backend.limit_s(_UNITS_WITHIN_S)
     while True:
         try:
             await run.on_node(command, Stage.CHANGING)
         except (TimedOut, Unreachable) as error:
             await asyncio.sleep(_ASK_EVERY_S)
-            if time.monotonic() > end or await boot_id(run.backend, command.node or "") is None:
+            if (
+                time.monotonic() > end
+                or await read_boot_id(run.backend, command.node or "") is None
+            ):
                 return error
         except VmferryError as error:
             return error
@@ -122,13 +135,15 @@ async def _send_until_answered(run: Run, command: Command) -> VmferryError | Non
 async def order_nodes(backend: Backend, names: Sequence[str]) -> tuple[list[list[str]], str | None]:
     """Return the groups in which the nodes are powered off, and the node that vmferry runs on.
     That node goes last, after the one through which vmferry may be reaching the others."""
-    nodes = {found: name for name, found in (await boot_ids(backend, names)).items() if found}
+    nodes = {found: name for name, found in (await read_boot_ids(backend, names)).items() if found}
     entry = nodes.get(await backend.entry_boot_id() or "")
     own = nodes.get(backend.own_boot_id() or "")
     return group_nodes(names, entry, own), own
 
 
 def group_nodes(names: Sequence[str], entry: str | None, own: str | None) -> list[list[str]]:
+    """Return the groups in which nodes power off: first all others, then the `entry` through which
+    vmferry connects, then its `own`."""
     last = [*dict.fromkeys(filter(None, (entry, own)))]
     return [[name for name in names if name not in last], *([name] for name in last)]
 
@@ -144,7 +159,7 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
             is_accepted = True
 
     async def find_missing() -> list[str]:
-        if await boot_id(run.backend, node) is None:
+        if await read_boot_id(run.backend, node) is None:
             return []
         if not is_accepted:
             with suppress(CommandFailed):  # the first command may have arrived after all
@@ -168,6 +183,7 @@ async def wait_for(
     reported: list[str] = []
     while (missing := await find_missing()) and time.monotonic() < end:
         if missing != reported:
-            run.say(Stage.FOLLOWING, f"waiting for {some_of(reported := missing)}", gives_up_at=end)
+            reported = missing
+            run.say(Stage.FOLLOWING, f"waiting for {some_of(missing)}", gives_up_at=end)
         await asyncio.sleep(_ASK_EVERY_S)
     return missing

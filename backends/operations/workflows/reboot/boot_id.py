@@ -15,8 +15,8 @@ from backends.model.text import span_text
 from backends.model.update import is_update_process
 from backends.operations.checks.census import PROCESSES
 from backends.operations.progress import Progress, ProgressCallback, Stage
-from backends.operations.workflows.evacuation.fates import describe_leftovers, on_node
-from backends.operations.workflows.reboot.readiness import let_pass
+from backends.operations.workflows.evacuation.plan import describe_leftovers, list_vms_on
+from backends.operations.workflows.reboot.examination import let_time_pass
 
 BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
 GOES_DOWN_WITHIN_S = 300.0
@@ -28,8 +28,8 @@ _REPORT_EVERY_S = 60.0
 _GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
 
 
-async def boot_id(backend: Backend, node: str) -> str | None:
-    """What the kernel of the node draws at each boot; `None` if the node does not answer."""
+async def read_boot_id(backend: Backend, node: str) -> str | None:
+    """Return the random id that the node's kernel draws at each boot; `None` without an answer."""
     facts = await backend.collect(node, [BOOT_ID])
     output = facts.outputs.get(BOOT_ID.name, ProbeResult())
     if not output.ok:
@@ -49,16 +49,16 @@ async def require_boot_id(backend: Backend, node: str) -> str:
     )
 
 
-async def boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | None]:
+async def read_boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | None]:
     """Read the boot ids of these nodes at the same time."""
-    found = await asyncio.gather(*(boot_id(backend, node) for node in nodes))
+    found = await asyncio.gather(*(read_boot_id(backend, node) for node in nodes))
     return dict(zip(nodes, found, strict=True))
 
 
 async def require_empty(backend: Backend, node: str) -> None:
     """Raises `Refused` if a guest runs on the node, also one that Pacemaker does not know, if an
     update is running there, or if that cannot be found out."""
-    here = [vm.id for vm in on_node(backend.cluster, node)]
+    here = [vm.id for vm in list_vms_on(backend.cluster, node)]
     if not here:
         facts = await backend.collect(node, [PROCESSES])
         output = facts.outputs.get(PROCESSES.name, ProbeResult())
@@ -90,7 +90,7 @@ async def wait_for_new_boot(
     limit_s = stretch(GOES_DOWN_WITHIN_S) if goes_down_within_s is None else goes_down_within_s
     report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
     reported_s = 0.0
-    while (now := await boot_id(backend, node)) in (None, before):
+    while (now := await read_boot_id(backend, node)) in (None, before):
         passed_s = backend.cluster.taken_at - began
         if now == before and passed_s > limit_s:
             raise WorkflowFailed(
@@ -109,4 +109,4 @@ async def wait_for_new_boot(
             limit = span_text(limit_s if now else stretch(BOOTS_WITHIN_S))
             text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
             report(Progress("", Stage.PROVING, text))
-        await let_pass(backend, _ASK_EVERY_S)
+        await let_time_pass(backend, _ASK_EVERY_S)

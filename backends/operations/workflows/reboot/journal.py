@@ -16,8 +16,8 @@ from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
-from backends.operations.workflows.evacuation.fates import on_node
-from backends.operations.workflows.reboot.schedule import away_from
+from backends.operations.workflows.evacuation.plan import list_vms_on
+from backends.operations.workflows.reboot.plan import find_vms_away
 
 GO_ON = "vmferry rolling-reboot --continue"
 GIVE_UP = "vmferry rolling-reboot --end"
@@ -49,8 +49,9 @@ class Mark(StrEnum):
     """Of no node: what the operator has accepted since the beginning."""
 
 
-def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, RebootIntent] | None:
-    """The rolling reboot that this operator has begun on this cluster, if it has not ended."""
+def find_unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, RebootIntent] | None:
+    """Return the rolling reboot that this operator has begun on this cluster, if it has not
+    ended."""
     for path, intent in journal.unfinished(cluster):
         if isinstance(intent, RebootIntent) and (
             recognizes(intent, cluster) or is_marked(cluster, intent)
@@ -60,7 +61,7 @@ def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, RebootI
 
 
 def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
-    """Whether a node still has the mark of this rolling reboot."""
+    """Return whether a node still has the mark of this rolling reboot."""
     return any(node.rolling_reboot == intent.reboot.mark for node in cluster.nodes)
 
 
@@ -88,7 +89,7 @@ def is_running(journal: Journal, cluster: Cluster) -> bool:
 def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
     """Return the VMs that are off because this operator's rolling reboot has paused or stopped."""
     with suppress(OSError):  # it has just ended
-        if (found := unfinished_reboot(journal, cluster)) and not is_running(journal, cluster):
+        if (found := find_unfinished_reboot(journal, cluster)) and not is_running(journal, cluster):
             return list_off(cluster, found[1].reboot, read_notes(found[0]))
     return ()
 
@@ -98,9 +99,9 @@ def name_with_verb(names: Sequence[str]) -> str:
     return f"{all_of(names)} {'are' if names[1:] else 'is'}"
 
 
-def standing(cluster: Cluster, entry: JournalEntry) -> str:
+def describe_progress(cluster: Cluster, entry: JournalEntry) -> str:
     """Say which guests are off, and how far the rolling reboot has come."""
-    off = list_off(cluster, reboot_of(entry), entry.notes)
+    off = list_off(cluster, read_reboot(entry), entry.notes)
     nodes = describe_nodes(cluster, entry)
     return f"{name_with_verb(off)} OFF; {nodes}" if off else nodes
 
@@ -108,10 +109,10 @@ def standing(cluster: Cluster, entry: JournalEntry) -> str:
 def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
     """Describe the node whose turn it is, and name those before and after it."""
     parts, done, waiting = [], [], []
-    for node in reboot_of(entry).nodes:
-        if notes(entry, Mark.DONE, node):
+    for node in read_reboot(entry).nodes:
+        if list_notes(entry, Mark.DONE, node):
             done.append(node)
-        elif notes(entry, Mark.BEGUN, node):
+        elif list_notes(entry, Mark.BEGUN, node):
             parts.append(_describe_current_node(cluster, entry, node))
         else:
             waiting.append(node)
@@ -129,26 +130,26 @@ def _describe_current_node(cluster: Cluster, entry: JournalEntry, name: str) -> 
     node = cluster.node(name)
     state = node_state_text(node.state) if node is not None else "gone"
     text = f"{name} is {state}"
-    if vms := some_of([vm.id for vm in on_node(cluster, name)]):
+    if vms := some_of([vm.id for vm in list_vms_on(cluster, name)]):
         text += f", with {vms} on it"
     if find_update_mark(entry.notes, name) is Mark.UPDATING:
         text += "; its update may still be running"
     return text
 
 
-def result_text(cluster: Cluster, entry: JournalEntry) -> str:
+def describe_result(cluster: Cluster, entry: JournalEntry) -> str:
     """Return the last line of a rolling reboot whose turns are all over."""
-    nodes = reboot_of(entry).nodes
+    nodes = read_reboot(entry).nodes
     noun = "nodes" if len(nodes) > 1 else "node"
     text = f"{len(nodes)} {noun} done"
-    if away := away_from(cluster, _read_first_homes(entry)):
+    if away := find_vms_away(cluster, _read_first_homes(entry)):
         text += f"; now on different nodes: {', '.join(away)}"
     else:
         text += ", and all VMs are back"
     for node in nodes:
-        for note in notes(entry, Mark.OUTDATED, node):
+        for note in list_notes(entry, Mark.OUTDATED, node):
             text += f"; {note.text}"
-    if skipped := [node for node in nodes if notes(entry, Mark.UPDATE_SKIPPED, node)]:
+    if skipped := [node for node in nodes if list_notes(entry, Mark.UPDATE_SKIPPED, node)]:
         text += f"; the update of {all_of(skipped)} was skipped"
     return text
 
@@ -161,7 +162,8 @@ def _read_first_homes(entry: JournalEntry) -> dict[str, str]:
     return {}
 
 
-def reboot_of(entry: JournalEntry) -> RollingReboot:
+def read_reboot(entry: JournalEntry) -> RollingReboot:
+    """Return the entry's rolling reboot, with its latest update command. Raises `Refused`."""
     if not isinstance(intent := entry.intent, RebootIntent):
         raise Refused(f"{entry.path} does not say what is to be rebooted")
     for note in reversed(entry.notes):
@@ -182,20 +184,21 @@ def find_update_mark(noted: Sequence[Note], node: str) -> Mark | None:
 def is_update_due(entry: JournalEntry, node: str) -> bool:
     """Return whether an update has to succeed before this node is rebooted."""
     is_over = find_update_mark(entry.notes, node) in (Mark.UPDATED, Mark.UPDATE_SKIPPED)
-    return bool(reboot_of(entry).update) and not is_over
+    return bool(read_reboot(entry).update) and not is_over
 
 
-def notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
+def list_notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
+    """Return the entry's notes with this mark about this node."""
     return [note for note in entry.notes if note.stage == mark and note.node == node]
 
 
-def homes(entry: JournalEntry, node: str) -> dict[str, str]:
-    """Where each VM was when the turn of this node began."""
-    begun = notes(entry, Mark.BEGUN, node)
+def read_homes(entry: JournalEntry, node: str) -> dict[str, str]:
+    """Return where each VM was when the turn of this node began."""
+    begun = list_notes(entry, Mark.BEGUN, node)
     return dict(begun[0].places) if begun else {}
 
 
-def accepted_problems(entry: JournalEntry) -> frozenset[str]:
-    """The keys of the problems that the operator has confirmed, at first or since."""
-    since = (key for note in notes(entry, Mark.ACCEPTED) for key in note.accepted)
-    return frozenset((*reboot_of(entry).accepted, *since))
+def read_accepted_problems(entry: JournalEntry) -> frozenset[str]:
+    """Return the keys of the problems that the operator has confirmed, at first or since."""
+    since = (key for note in list_notes(entry, Mark.ACCEPTED) for key in note.accepted)
+    return frozenset((*read_reboot(entry).accepted, *since))

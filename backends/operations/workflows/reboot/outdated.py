@@ -9,7 +9,7 @@ from backends.backend import Backend
 from backends.model.errors import Refused
 from backends.model.findings import Probe, ProbeResult
 from backends.operations.states import require_node
-from backends.operations.workflows.reboot.schedule import members
+from backends.operations.workflows.reboot.preconditions import list_members
 
 INSTALLED = Probe(
     "installed and running",
@@ -27,28 +27,29 @@ _FLAVOUR = re.compile(r"(?:-(?:64kb?|686|[a-z]\w*))+$|\+[a-z0-9-]*[a-z]$|\.rt(?=
 _KERNEL = re.compile(r"(\d+) (?:/boot/[^/-]+-|/usr/lib/modules/)(\d[^/]*)(?:/vmlinuz)?")
 
 
-async def outdated(backend: Backend, nodes: Sequence[str]) -> dict[str, str]:
-    """Those of these nodes that need a reboot, or of all, and why. Raises `Unknown`, and `Refused`
-    if a node does not tell."""
+async def find_outdated_nodes(backend: Backend, nodes: Sequence[str]) -> dict[str, str]:
+    """Return why each of these nodes needs a reboot, if it does. Without `nodes`, ask all members.
+    Raises `Unknown`, and `Refused` if a node does not tell."""
     for name in nodes:
         require_node(backend.cluster, name)
-    asked = tuple(dict.fromkeys(nodes)) or members(backend.cluster)
+    asked = tuple(dict.fromkeys(nodes)) or list_members(backend.cluster)
     facts = await backend.examine({name: [INSTALLED] for name in asked})
     found = {}
     for name in asked:
         output = facts[name].outputs.get(INSTALLED.name, ProbeResult())
         if not output.ok or len(output.lines) < 2:
             raise Refused("not known whether it needs a reboot", where=name, fix="name the nodes")
-        if reasons := list(_reasons(*output.lines)):
+        if reasons := list(_list_reboot_reasons(*output.lines)):
             found[name] = "; ".join(reasons)
     return found
 
 
-def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
+def _list_reboot_reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
+    """Yield why a node needs a reboot, from the lines that `INSTALLED` has printed there."""
     kernels = {found[2]: int(found[1]) for found in map(_KERNEL.fullmatch, rest) if found}
-    alike = (each for each in kernels if _flavour(each) == _flavour(running))
-    newest = max(alike, key=_in_order, default=running)
-    if _in_order(newest) > _in_order(running):
+    alike = (each for each in kernels if _parse_flavour(each) == _parse_flavour(running))
+    newest = max(alike, key=_make_version_key, default=running)
+    if _make_version_key(newest) > _make_version_key(running):
         yield f"kernel {newest} is installed, but {running} is running"
     elif kernels.get(running, 0) > int(booted_at):
         yield f"kernel {running} was reinstalled since the last boot"
@@ -56,11 +57,12 @@ def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
         yield "guests run an older QEMU than is installed"
 
 
-def _flavour(release: str) -> list[str]:
-    """Such as `-rt-amd64`, `-default` or `+debug`."""
+def _parse_flavour(release: str) -> list[str]:
+    """Return the flavour of a kernel release, such as `-rt-amd64`, `-default` or `+debug`."""
     return _FLAVOUR.findall(release)
 
 
-def _in_order(release: str) -> list[tuple[int, str]]:
-    """As rpm compares: separators do not count, and digits rank above letters."""
+def _make_version_key(release: str) -> list[tuple[int, str]]:
+    """Return a key that sorts releases as rpm compares: separators do not count, and digits rank
+    above letters."""
     return [(int(part or -1), text) for part, text in re.findall(r"(\d+)|([A-Za-z]+)", release)]

@@ -9,11 +9,13 @@ from msgspec import Struct
 from backends.backend import Backend
 from backends.model.plan import Command
 from backends.model.reboot import RollingReboot
-from backends.operations.workflows.reboot.boot_id import boot_ids
+from backends.operations.workflows.reboot.boot_id import read_boot_ids
 from backends.operations.workflows.reboot.journal import GO_ON
 
 
 class OwnNode(Struct, frozen=True):
+    """The node on which vmferry itself runs, as far as that is known."""
+
     name: str | None = None
     unanswered: tuple[str, ...] = ()
     """The nodes on which vmferry may run, because their boot ids could not be read."""
@@ -27,13 +29,15 @@ async def find_own_node(backend: Backend, nodes: Collection[str]) -> OwnNode:
     """
     if (own := backend.own_boot_id()) is None:
         return OwnNode()
-    found = await boot_ids(backend, nodes)
+    found = await read_boot_ids(backend, nodes)
     if name := next((node for node in nodes if found[node] == own), None):
         return OwnNode(name)
     return OwnNode(unanswered=tuple(node for node in nodes if found[node] is None))
 
 
-def reboot_warnings(own: OwnNode, reboot: RollingReboot, due: Collection[str]) -> tuple[str, ...]:
+def warn_of_own_reboot(
+    own: OwnNode, reboot: RollingReboot, due: Collection[str]
+) -> tuple[str, ...]:
     """Warn if vmferry runs, or may run, on one of the nodes that it still has to reboot."""
     if not reboot.command:
         return ()
@@ -46,29 +50,31 @@ def describe_own_reboot(reboot: RollingReboot, node: str) -> str:
     """Say that vmferry ends with the reboot of this node, and how to continue."""
     return (
         f"vmferry runs on {node} and will end when {node} reboots. "
-        f"{_next_steps(node, reboot.starts_on(node), GO_ON)} as the same user. Until then, {node} "
-        "stays in standby"
+        f"{_describe_next_steps(node, reboot.starts_on(node), GO_ON)} as the same user. "
+        f"Until then, {node} stays in standby"
     )
 
 
-def fencing_warnings(own: OwnNode, start: Sequence[Command]) -> tuple[str, ...]:
+def warn_of_own_fencing(own: OwnNode, start: Sequence[Command]) -> tuple[str, ...]:
     """Warn if vmferry runs, or may run, on the node that is to be fenced."""
     if (node := own.name) is None:
         return _describe_doubt(own.unanswered)
     return (
         f"vmferry runs on {node} and will end when the power is cut, so it cannot check the "
         "result: for that, run the test from another machine. "
-        f"{_next_steps(node, start, f'vmferry unstandby {node}')}",
+        f"{_describe_next_steps(node, start, f'vmferry unstandby {node}')}",
     )
 
 
 def _describe_doubt(nodes: Sequence[str]) -> tuple[str, ...]:
+    """Return a warning for each of these silent nodes that vmferry may be running on it."""
     return tuple(
         f"the boot id of {node} could not be read: if vmferry runs there, it will end with {node}"
         for node in nodes
     )
 
 
-def _next_steps(node: str, start: Sequence[Command], last: str) -> str:
+def _describe_next_steps(node: str, start: Sequence[Command], last: str) -> str:
+    """Say which commands the operator has to run on the node once it is back."""
     steps = ", then ".join(f"`{step}`" for step in (*start, last))
     return f"When {node} is back, run {steps} there"

@@ -23,34 +23,40 @@ from backends.operations.checks.protection import with_on_fail_block
 from backends.operations.checks.safeguards import can_protect
 from backends.operations.sending.marks import new_mark
 from backends.operations.states import require_node
-from backends.operations.workflows.evacuation.fates import EvacuationPlan, describe_strays, on_node
-from backends.operations.workflows.evacuation.prediction import plan_evacuation
-from backends.operations.workflows.reboot.own_node import (
-    OwnNode,
-    find_own_node,
-    reboot_warnings,
+from backends.operations.workflows.evacuation.plan import (
+    EvacuationPlan,
+    describe_strays,
+    list_vms_on,
 )
-from backends.operations.workflows.reboot.readiness import (
+from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.reboot.examination import (
     Examination,
     find_problems,
     list_lost_redundancy,
 )
-from backends.operations.workflows.reboot.rejoin import has_libvirt
-from backends.operations.workflows.reboot.rows import list_staying
-from backends.operations.workflows.reboot.schedule import (
+from backends.operations.workflows.reboot.own_node import (
+    OwnNode,
+    find_own_node,
+    warn_of_own_reboot,
+)
+from backends.operations.workflows.reboot.plan import (
     WAY,
     RollingRebootPlan,
     Turn,
-    in_order,
-    list_absent,
-    members,
-    turn_commands,
-    voters,
+    list_turn_commands,
+    order_turns,
     why_left_out,
     why_needs_shell,
-    why_not_now,
-    without,
+    without_vms,
 )
+from backends.operations.workflows.reboot.preconditions import (
+    list_absent,
+    list_members,
+    list_standby_voters,
+    why_cannot_leave_service,
+)
+from backends.operations.workflows.reboot.rejoin import has_libvirt
+from backends.operations.workflows.reboot.rows import list_staying
 
 REBOOT = ("reboot",)
 
@@ -70,7 +76,7 @@ async def plan_rolling_reboot(
     found: Examination | None = None,
     edits: PlanEdits = NO_EDITS,
 ) -> RollingRebootPlan:
-    """The plan for these nodes; without any, for all.
+    """Plan the rolling reboot of these nodes, or of all members if none is named.
 
     `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
@@ -85,11 +91,13 @@ async def plan_rolling_reboot(
         raise BadConfiguration(reason, fix=f"write it as: sh -c {shlex.quote(' '.join(command))}")
     cluster = await backend.settled()
     _require_known(cluster, nodes, (*restarted, *shut_down))
-    requested = dict.fromkeys(nodes) or members(cluster)
+    requested = dict.fromkeys(nodes) or list_members(cluster)
     own = await find_own_node(backend, requested)
-    order = in_order(cluster, requested, own.name)
+    order = order_turns(cluster, requested, own.name)
     mark = mark or new_mark()
-    if (reason := why_not_now(cluster, order[0], mark, voters(cluster))) is not None:
+    if (
+        reason := why_cannot_leave_service(cluster, order[0], mark, list_standby_voters(cluster))
+    ) is not None:
         raise Refused(reason)
     found = found or await find_problems(backend)
     if policy.protect and not protect:
@@ -109,7 +117,7 @@ async def plan_rolling_reboot(
         protect=protect,
         policy=policy,
         starts=found.start_commands,
-        voters=voters(cluster),
+        voters=list_standby_voters(cluster),
         without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),
         own_node=own.name,
     )
@@ -145,7 +153,7 @@ class _TurnPlanner:
         if objections := self._found.shutdowns.get(node, Shutdown()).objections:
             self._left_out[node] = "; ".join(objections)
             return
-        here = [vm.id for vm in on_node(self._cluster, node)]
+        here = [vm.id for vm in list_vms_on(self._cluster, node)]
         if kept := [vm for vm in here if vm in self._edits.left_out]:
             self._left_out[node] = f"you left out {some_of(kept)}"
             return
@@ -173,7 +181,7 @@ class _TurnPlanner:
         if undecided := tuple(vm for vm in stopped if vm not in decided):
             self._undecided[node] = undecided
 
-        rest = without(evacuation, [vm for vm in stopped if vm in reboot.shut_down])
+        rest = without_vms(evacuation, [vm for vm in stopped if vm in reboot.shut_down])
         if (why := why_left_out(rest, reboot.restarted)) is not None:
             self._left_out[node] = why
             self._staying += list_staying(rest, reboot.restarted, chosen)
@@ -192,7 +200,7 @@ class _TurnPlanner:
             left_out=tuple(self._left_out),
             targets=tuple(targets),
         )
-        texts = list(_warnings(self._cluster, reboot, self._found.shutdowns, of_all=of_all))
+        texts = list(_list_warnings(self._cluster, reboot, self._found.shutdowns, of_all=of_all))
         texts += list_lost_redundancy(self._found.report)
         warnings = [Problem(text, text) for text in dict.fromkeys(texts)]
         return RollingRebootPlan(
@@ -202,14 +210,16 @@ class _TurnPlanner:
             undecided=self._undecided,
             problems=(*self._found.problems, *warnings),
             marks=tuple(node_commands.mark_for_reboot(node, reboot.mark) for node in reboot.nodes),
-            own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
+            own_node_warnings=warn_of_own_reboot(own, reboot, reboot.nodes),
             staying=tuple(self._staying),
         )
 
 
-def _warnings(
+def _list_warnings(
     cluster: Cluster, reboot: RollingReboot, shutdowns: Mapping[str, Shutdown], *, of_all: bool
 ) -> Iterator[str]:
+    """Yield the plan's warnings about storage, stray guests, old failures, and nodes that are
+    absent or not rebooted."""
     for name in reboot.nodes:
         shutdown = shutdowns.get(name, Shutdown())
         yield from shutdown.remarks
@@ -231,6 +241,7 @@ def _warnings(
 
 
 def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:
+    """Raise `Unknown` if one of these nodes or VMs is not in the cluster."""
     for name in nodes:
         require_node(cluster, name)
     for vm in vms:
@@ -239,7 +250,7 @@ def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -
 
 
 def list_moved(cluster: Cluster, plan: EvacuationPlan) -> list[str]:
-    """The VMs that leave the node, and those that migrate to make room for them."""
+    """Return the VMs that leave the node, and those that migrate to make room for them."""
     actions = plan.actions(WAY, standby=True)
     migrated = (each.resource for each in actions if each.kind is ActionKind.MIGRATE)
     return [*dict.fromkeys((*(each.vm for each in plan.vms), *filter(cluster.vm, migrated)))]
@@ -252,10 +263,10 @@ def make_turn(
     earlier: Collection[str],
     homes: Mapping[str, str] = MappingProxyType({}),
 ) -> Turn:
-    """The turn of the node that `whole` empties. `earlier`: the nodes whose turns come before.
-    Their reboot deletes the history there. `homes`: see `turn_commands`."""
+    """Return the turn of the node that `whole` empties. `earlier`: the nodes whose turns come
+    before. Their reboot deletes the history there. `homes`: see `list_turn_commands`."""
     ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
-    rest = without(whole, ended)
+    rest = without_vms(whole, ended)
     if reboot.protect:
         rest = replace(rest, protections=())  # each move has its own
         cluster = with_on_fail_block(cluster, list_moved(cluster, rest))
@@ -268,7 +279,7 @@ def make_turn(
         ),
     )
     vms = [vm for vm in map(cluster.vm, ended) if vm is not None]
-    return Turn(rest, ended, tuple(turn_commands(cluster, rest, reboot, vms, homes)))
+    return Turn(rest, ended, tuple(list_turn_commands(cluster, rest, reboot, vms, homes)))
 
 
 async def plan_turn(
@@ -281,7 +292,7 @@ async def plan_turn(
     )
     if any(load.fits is False for load in plan.loads(WAY)):
         plan = await plan_evacuation(backend, node, report, protect=reboot.protect)
-    rest = without(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
+    rest = without_vms(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
     if (why := why_left_out(rest, reboot.restarted)) is not None:
         raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
     return replace(plan, protections=())

@@ -33,20 +33,22 @@ from backends.operations.planning.proposal import (
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.sending.run import Run
 from backends.operations.workflows.change.run import make_change
-from backends.operations.workflows.evacuation.fates import Outcome
+from backends.operations.workflows.evacuation.plan import Outcome
 from backends.operations.workflows.reboot.journal import (
     GO_ON,
     Mark,
     describe_nodes,
+    describe_progress,
+    find_unfinished_reboot,
     find_update_mark,
-    homes,
     is_update_due,
     list_off,
-    reboot_of,
-    standing,
-    unfinished_reboot,
+    read_homes,
+    read_reboot,
 )
-from backends.operations.workflows.reboot.remaining import commands_to_end, plan_rest, plan_start
+from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan, Turn
+from backends.operations.workflows.reboot.preconditions import list_members
+from backends.operations.workflows.reboot.remaining import plan_giving_up, plan_rest, plan_start
 from backends.operations.workflows.reboot.rows import (
     list_downtimes,
     list_later_downtimes,
@@ -56,9 +58,8 @@ from backends.operations.workflows.reboot.run import (
     OnQueue,
     continue_rolling_reboot,
     end_rolling_reboot,
-    rolling_reboot,
+    run_rolling_reboot,
 )
-from backends.operations.workflows.reboot.schedule import WAY, RollingRebootPlan, Turn, members
 
 NAME = "rolling reboot"
 _MOST_FAILOVER_WARNINGS = 4
@@ -69,14 +70,14 @@ RebootProposal = Proposal[RollingRebootPlan]
 async def propose_reboot(
     context: Context, plan: RollingRebootPlan, on_queue: OnQueue = lambda _: None
 ) -> RebootProposal:
-    """`plan`: as the operator's choices have made it."""
+    """Propose to begin a rolling reboot. `plan`: as the operator's choices have made it."""
 
     async def carry_out(_: RebootProposal, run: Run) -> None:
-        await rolling_reboot(run, plan, on_queue, policy=context.policy)
+        await run_rolling_reboot(run, plan, on_queue, policy=context.policy)
 
-    draft = _draft(context, plan, carry_out)
+    draft = _draft_turns(context, plan, carry_out)
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
-    nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
+    nodes = f"{len(plan.turns)} of {len(list_members(context.backend.cluster))} nodes"
     does = "Reboots" if plan.reboot.command else "Empties"
     if plan.reboot.update:
         does = "Updates and reboots" if plan.reboot.command else "Updates"
@@ -89,7 +90,7 @@ async def propose_reboot(
         briefing=replace(
             draft.briefing,
             effects=(summary, *_list_ignored_targets(context, plan), *draft.briefing.effects),
-            warnings=(*draft.briefing.warnings, *_summarize(plan.problems)),
+            warnings=(*draft.briefing.warnings, *_summarize_problems(plan.problems)),
             risks=(*draft.briefing.risks, *(each.text for each in _find_folded(plan.problems))),
         ),
         refusal=None if plan.turns else "no node can be rebooted",
@@ -98,6 +99,7 @@ async def propose_reboot(
 
 
 def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
+    """Yield a remark if the operator has chosen targets for VMs that cannot migrate live."""
     cold = {*plan.stopped, *(vm for vms in plan.undecided.values() for vm in vms)}
     if vms := [vm for vm in context.edits.targets if vm in cold]:
         text = f"no target can be chosen for {some_of(vms)}, which cannot migrate live"
@@ -110,7 +112,8 @@ def _find_folded(problems: Sequence[Problem]) -> list[Problem]:
     return of_vms if len(of_vms) > _MOST_FAILOVER_WARNINGS else []
 
 
-def _summarize(problems: Sequence[Problem]) -> Iterator[str]:
+def _summarize_problems(problems: Sequence[Problem]) -> Iterator[str]:
+    """Yield a warning for each problem, but only one for many VMs without a failover."""
     folded = _find_folded(problems)
     yield from (each.text for each in problems if each not in folded)
     if vms := [*dict.fromkeys(each.lost_vm for each in folded if each.lost_vm)]:
@@ -118,6 +121,7 @@ def _summarize(problems: Sequence[Problem]) -> Iterator[str]:
 
 
 def _describe_order(plan: RollingRebootPlan, dc: str | None) -> str:
+    """Return the headline's clause on which node comes last, if there is a reason for that."""
     if len(plan.turns) < 2:
         return ""
     if (last := plan.turns[-1].node) == plan.reboot.own_node:
@@ -133,8 +137,8 @@ async def propose_rest(
     update: str | None = None,
     skip_update: bool = False,
 ) -> RebootProposal:
-    """Continue the one that has paused or stopped. Without `accept_problems`, those that are new
-    since its plan end it again.
+    """Propose to continue the rolling reboot that has paused or stopped. Without `accept_problems`,
+    those that are new since its plan end it again.
 
     `update` replaces the update command. `skip_update`: the update that has failed is not repeated.
     Raises `Refused`.
@@ -144,13 +148,13 @@ async def propose_rest(
         failed = find_failed_update(entry)
         if skip_update and failed is None:
             raise Refused("no update has failed, so there is none to skip")
-        if update and not reboot_of(entry).update:
+        if update and not read_reboot(entry).update:
             raise Refused("this rolling reboot has no update command to replace")
         plan = await plan_rest(backend, journal, entry, update=update, skip_update=skip_update)
         updates = tuple(_describe_open_update(entry, is_skipped=skip_update))
         shown = _list_update_notes(entry)
-        state = Remark(standing(backend.cluster, entry))
-        places = homes(entry, plan.turns[0].node) if plan.turns else {}
+        state = Remark(describe_progress(backend.cluster, entry))
+        places = read_homes(entry, plan.turns[0].node) if plan.turns else {}
         off = list_off(backend.cluster, plan.reboot, entry.notes)
         updates_first = any(is_update_due(entry, turn.node) for turn in plan.turns)
     # A pause that the operator has asked for is there for checks by hand, but follows the update.
@@ -176,7 +180,7 @@ async def propose_rest(
                 policy=context.policy,
             )
 
-    draft = _draft(context, plan, carry_out)
+    draft = _draft_turns(context, plan, carry_out)
     draft = replace(
         draft,
         title="Continue the rolling reboot",
@@ -210,19 +214,21 @@ async def propose_rest(
 
 
 def _list_update_notes(entry: JournalEntry) -> list[Note]:
+    """Return the notes that an update has begun, or that its command was replaced."""
     return [each for each in entry.notes if each.update or each.stage == Mark.UPDATING]
 
 
 def find_failed_update(entry: JournalEntry) -> str | None:
     """Return the node whose last update has failed, if there is one."""
-    for node in reboot_of(entry).nodes:
+    for node in read_reboot(entry).nodes:
         if find_update_mark(entry.notes, node) is Mark.UPDATE_FAILED:
             return node
     return None
 
 
 def _describe_open_update(entry: JournalEntry, *, is_skipped: bool) -> Iterator[Remark]:
-    for node in reboot_of(entry).nodes:
+    """Yield a remark on what becomes of an update that is still running or has failed."""
+    for node in read_reboot(entry).nodes:
         mark = find_update_mark(entry.notes, node)
         if mark is Mark.UPDATING:
             yield Remark(f"vmferry follows the update of {node}, and does not start it twice")
@@ -232,11 +238,11 @@ def _describe_open_update(entry: JournalEntry, *, is_skipped: bool) -> Iterator[
 
 
 async def propose_end(context: Context, *, start: bool = False) -> RebootProposal:
-    """Give up the one that has paused or stopped. With `start`, first start the VMs that it has
-    shut down. Raises `Refused`."""
+    """Propose to give up the rolling reboot that has paused or stopped. With `start`, it first
+    starts the VMs that it has shut down. Raises `Refused`."""
     backend = context.backend
     with lock_reboot(context) as entry:
-        reboot, last = reboot_of(entry), await commands_to_end(backend, entry)
+        reboot, last = read_reboot(entry), await plan_giving_up(backend, entry)
         state = Remark(describe_nodes(backend.cluster, entry))
         off = list_off(backend.cluster, reboot, entry.notes)
     starts, effects = [], []
@@ -251,7 +257,7 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
     draft = Proposal(
         context=context,
         plan=RollingRebootPlan(reboot, (), {}, {}),
-        run=partial(_end, [each.change for each in starts]),
+        run=partial(_run_end, [each.change for each in starts]),
         name=NAME,
         title="Abandon the rolling reboot, and leave the nodes as they are",
         label="Give up",
@@ -271,7 +277,8 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
     return await complete(draft)
 
 
-async def _end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> None:
+async def _run_end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> None:
+    """Start the VMs as confirmed, and give the rolling reboot up."""
     with lock_reboot(proposal.context) as entry:
         run = replace(run, entries=(entry,))
         for change in starts:
@@ -281,8 +288,8 @@ async def _end(starts: Sequence[Change], proposal: RebootProposal, run: Run) -> 
 
 @contextmanager
 def lock_reboot(context: Context) -> Iterator[JournalEntry]:
-    """The entry of the one that has paused or stopped. Raises `Refused`."""
-    unfinished = unfinished_reboot(context.journal, context.backend.cluster)
+    """Lock and yield the journal entry of the unfinished rolling reboot. Raises `Refused`."""
+    unfinished = find_unfinished_reboot(context.journal, context.backend.cluster)
     if unfinished is None:
         raise Refused("you have no unfinished rolling reboot on this cluster")
     entry = context.journal.lock(unfinished[0])
@@ -305,11 +312,13 @@ async def _complete_turns(draft: RebootProposal) -> RebootProposal:
     )
 
 
-def _draft(
+def _draft_turns(
     context: Context,
     plan: RollingRebootPlan,
     run: Callable[[RebootProposal, Run], Awaitable[None]],
 ) -> RebootProposal:
+    """Return the unchecked proposal for the plan's turns, in a new or a continued rolling
+    reboot."""
     evacuations = [turn.evacuation for turn in plan.turns]
     actions = tuple(action for turn in plan.turns for action in _list_actions(turn))
     moving = {action.resource for action in actions}
@@ -335,7 +344,7 @@ def _draft(
         ),
         briefing=Briefing(
             main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
-            effects=tuple(_effects(plan)),
+            effects=tuple(_describe_turns(plan)),
             warnings=(
                 *plan.own_node_warnings,
                 *(warning for each in evacuations for warning in each.warnings),
@@ -377,7 +386,8 @@ def _list_net_moves(turn: Turn) -> Iterator[Action]:
         sources = {each.target for each in due}
 
 
-def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
+def _describe_turns(plan: RollingRebootPlan) -> Iterator[Remark]:
+    """Yield what happens on each empty node, and which other resources stop there."""
     if plan.turns:
         yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
@@ -386,6 +396,7 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
 
 
 def _list_stages(reboot: RollingReboot) -> Iterator[str]:
+    """Yield the steps on an empty node in words: update, pauses, reboot, and the VMs' return."""
     if reboot.update:
         yield f"`{reboot.update}`"
     if Pause.BEFORE in reboot.pauses:
@@ -397,10 +408,11 @@ def _list_stages(reboot: RollingReboot) -> Iterator[str]:
     yield "VMs return"
 
 
-def _describe(intent: RebootIntent) -> str:
+def _describe_intent(intent: RebootIntent) -> str:
+    """Say what the rolling reboot of this journal entry is doing."""
     return f"rebooting {', '.join(intent.reboot.nodes)} one after the other"
 
 
 ROLLING_REBOOT = OperationSpec(
-    RebootIntent, _describe, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
+    RebootIntent, _describe_intent, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
 )

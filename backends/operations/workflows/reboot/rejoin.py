@@ -15,18 +15,19 @@ from backends.model.plan import Command
 from backends.model.text import all_of, span_text
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.run import Run
-from backends.operations.workflows.reboot.readiness import examine_after_resync
+from backends.operations.workflows.reboot.examination import examine_after_resync
 
 JOINS_WITHIN_S = 600.0
 _REPORT_EVERY_S = 60.0
 
 
 def has_libvirt(node: Node) -> bool:
+    """Return whether libvirt is known to answer on the node."""
     return node.hypervisor.state is HypervisorState.UP
 
 
 def manages_libvirt(cluster: Cluster) -> bool:
-    """Whether Pacemaker starts libvirt, which then does not run in a standby."""
+    """Return whether Pacemaker starts libvirt, which then does not run in a standby."""
     return any(map(runs_libvirt, cluster.resources))
 
 
@@ -41,16 +42,16 @@ async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
     with suppress(VmferryError):
         await backend.refresh()  # the last state may be from before the reboot
     missing = "Pacemaker is not running there"
-    await _wait(backend, node, lambda each: each.state not in LOST, missing, report)
+    await _wait_for_node(backend, node, lambda each: each.state not in LOST, missing, report)
 
 
 async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:
-    """Raises `WorkflowFailed`."""
-    await _wait(backend, node, has_libvirt, "libvirt does not answer", report)
+    """Wait until libvirt answers on the node. Raises `WorkflowFailed`."""
+    await _wait_for_node(backend, node, has_libvirt, "libvirt does not answer", report)
 
 
 def list_promoted(cluster: Cluster) -> tuple[tuple[str, str], ...]:
-    """Resource and node of each promoted instance."""
+    """Return the resource and node of each promoted instance."""
     roles = ((each.id, node, role) for each in cluster.resources for node, role in each.roles)
     return tuple((name, node) for name, node, role in roles if role in ("Promoted", "Master"))
 
@@ -83,13 +84,14 @@ async def wait_for_promotions(
                 return
 
 
-async def _wait(
+async def _wait_for_node(
     backend: Backend,
     name: str,
     is_ready: Callable[[Node], bool],
     missing: str,
     report: ProgressCallback,
 ) -> None:
+    """Wait until the node `is_ready`. Raises `WorkflowFailed`, which says what is `missing`."""
     began = reported_at = backend.cluster.taken_at
     problem = f"{name} has booted, but {missing}"
     async with aclosing(ticking(backend)) as states:

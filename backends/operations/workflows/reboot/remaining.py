@@ -17,92 +17,94 @@ from backends.model.update import start_update
 from backends.operations.states import require_node
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.prediction import PredictedChange, predict_change
-from backends.operations.workflows.evacuation.fates import EvacuationPlan, on_node
-from backends.operations.workflows.reboot.boot_id import boot_id
-from backends.operations.workflows.reboot.journal import (
-    Mark,
-    accepted_problems,
-    homes,
-    is_update_due,
-    notes,
-    reboot_of,
-)
-from backends.operations.workflows.reboot.own_node import (
-    find_own_node,
-    reboot_warnings,
-)
-from backends.operations.workflows.reboot.prediction import make_turn, plan_turn
-from backends.operations.workflows.reboot.protection import unprotecting
-from backends.operations.workflows.reboot.readiness import (
-    ask_shutdown,
+from backends.operations.workflows.evacuation.plan import EvacuationPlan, list_vms_on
+from backends.operations.workflows.reboot.boot_id import read_boot_id
+from backends.operations.workflows.reboot.examination import (
     find_problems,
+    judge_node_shutdown,
     require_in_service,
 )
-from backends.operations.workflows.reboot.schedule import (
+from backends.operations.workflows.reboot.journal import (
+    Mark,
+    is_update_due,
+    list_notes,
+    read_accepted_problems,
+    read_homes,
+    read_reboot,
+)
+from backends.operations.workflows.reboot.legacy_protection import plan_unprotect
+from backends.operations.workflows.reboot.own_node import (
+    find_own_node,
+    warn_of_own_reboot,
+)
+from backends.operations.workflows.reboot.plan import (
     RollingRebootPlan,
     Turn,
-    in_order,
-    rebooted,
-    way_home,
+    list_return_commands,
+    order_turns,
+    with_node_rebooted,
 )
+from backends.operations.workflows.reboot.prediction import make_turn, plan_turn
 from backends.operations.workflows.reboot.update import name_current_log
 
 
-def nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
-    """The node whose turn has begun, then the others in their order. The DC may have changed."""
-    left = [n for n in reboot_of(entry).nodes if not notes(entry, Mark.DONE, n)]
-    begun = [node for node in left if notes(entry, Mark.BEGUN, node)]
-    return tuple(dict.fromkeys((*begun, *in_order(cluster, left, own_node))))
+def list_nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
+    """Return the node whose turn has begun, then the others in their order. The DC may have
+    changed."""
+    left = [n for n in read_reboot(entry).nodes if not list_notes(entry, Mark.DONE, n)]
+    begun = [node for node in left if list_notes(entry, Mark.BEGUN, node)]
+    return tuple(dict.fromkeys((*begun, *order_turns(cluster, left, own_node))))
 
 
-def boot_id_before(entry: JournalEntry, node: str) -> str | None:
-    """The boot id of the node when its reboot was sent; `None` if it was not."""
-    noted = notes(entry, Mark.REBOOTING, node)
+def find_old_boot_id(entry: JournalEntry, node: str) -> str | None:
+    """Return the boot id of the node when its reboot was sent; `None` if it was not."""
+    noted = list_notes(entry, Mark.REBOOTING, node)
     return noted[-1].boot_id if noted else None
 
 
 async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) -> bool:
-    """Whether an earlier run has sent the reboot, and the node is down or has come back. If the
-    operator works by hand, the pause before has been made."""
-    if not reboot_of(entry).command:
-        return bool(notes(entry, Mark.PAUSED, node))
-    before = boot_id_before(entry, node)
-    return before is not None and await boot_id(backend, node) != before
+    """Return whether an earlier run has sent the reboot, and the node is down or has come back. If
+    the operator works by hand, the pause before has been made."""
+    if not read_reboot(entry).command:
+        return bool(list_notes(entry, Mark.PAUSED, node))
+    before = find_old_boot_id(entry, node)
+    return before is not None and await read_boot_id(backend, node) != before
 
 
 def is_emptied(cluster: Cluster, entry: JournalEntry, node: str) -> bool:
-    """Whether its turn has begun, and it is in standby with nothing on it."""
-    begun = bool(notes(entry, Mark.BEGUN, node))
-    return begun and require_node(cluster, node).standby and not on_node(cluster, node)
+    """Return whether the node's turn has begun, and it is in standby without a VM."""
+    begun = bool(list_notes(entry, Mark.BEGUN, node))
+    return begun and require_node(cluster, node).standby and not list_vms_on(cluster, node)
 
 
-def shut_down_there(cluster: Cluster, entry: JournalEntry, node: str) -> tuple[str, ...]:
-    """The VMs that were shut down for the reboot of this node, and have not been started yet."""
-    ended = [vm for vm, home in homes(entry, node).items() if home == node]
+def list_vms_to_start(cluster: Cluster, entry: JournalEntry, node: str) -> tuple[str, ...]:
+    """Return the VMs that were shut down for the reboot of this node, and have not been started
+    yet."""
+    ended = [vm for vm, home in read_homes(entry, node).items() if home == node]
     stopped = {vm.id for vm in cluster.vms if vm.state is VMState.STOPPED}
-    return tuple(vm for vm in ended if vm in reboot_of(entry).shut_down and vm in stopped)
+    return tuple(vm for vm in ended if vm in read_reboot(entry).shut_down and vm in stopped)
 
 
-def marks_missing(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
-    """Tell everybody which of these nodes are going to be rebooted."""
+def plan_missing_marks(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
+    """Return the commands that mark these nodes for the rolling reboot, where a mark is missing."""
     unmarked = [node for node in nodes if require_node(cluster, node).rolling_reboot is None]
     return tuple(node_commands.mark_for_reboot(node, mark) for node in unmarked)
 
 
-def unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
-    """Remove the marks that are left."""
-    mark = reboot_of(entry).mark
+def plan_unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
+    """Return the commands that remove this rolling reboot's marks from the nodes."""
+    mark = read_reboot(entry).mark
     marked = [node.name for node in cluster.nodes if node.rolling_reboot == mark]
     return tuple(map(node_commands.unmark_for_reboot, marked))
 
 
-async def commands_to_end(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
-    """What giving it up sends."""
-    return (*await unprotecting(backend, entry), *unmarking(backend.cluster, entry))
+async def plan_giving_up(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
+    """Return the commands that are sent when the operator gives the rolling reboot up."""
+    return (*await plan_unprotect(backend, entry), *plan_unmarking(backend.cluster, entry))
 
 
-def undo_of_shutdown(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
-    """What takes back the shutdown of this VM."""
+def find_start_steps(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
+    """Return the steps that revert the shutdown of this VM, from the journal if it has them."""
     for intent in journal.finished(cluster):
         if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, vm):
             return intent.undo
@@ -115,7 +117,7 @@ async def plan_start(backend: Backend, journal: Journal, vm: str) -> PredictedCh
     start = plan_change(backend.cluster, ChangeKind.START, vm)
     if isinstance(start, str):
         return start
-    steps = undo_of_shutdown(journal, backend.cluster, vm)
+    steps = find_start_steps(journal, backend.cluster, vm)
     predicted = await predict_change(backend, replace(start, steps=steps))
     return predicted.objection or predicted
 
@@ -128,21 +130,21 @@ async def plan_rest(
     update: str | None = None,
     skip_update: bool = False,
 ) -> RollingRebootPlan:
-    """What is left of the turn that has begun, or the next turn. The turns after it are planned
-    when they come: until then a node may be missing.
+    """Plan what is left of the turn that has begun, or the next turn. The turns after it are
+    planned when they come: until then a node may be missing.
 
     Its `problems` are those that the operator has not confirmed. There are none while the node is
     out of service: then the cluster cannot be compared with what it was before. Raises `Refused`
     if the turn cannot begin. `update`, `skip_update`: see `propose_rest`.
     """
-    cluster, reboot = await backend.settled(), reboot_of(entry)
+    cluster, reboot = await backend.settled(), read_reboot(entry)
     left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
     # Asked again: an earlier version has not noted it, and nodes may share a home directory.
     own = await find_own_node(backend, reboot.nodes)
     reboot = replace(reboot, own_node=own.name, update=update or reboot.update)
-    left = nodes_left(cluster, entry, own.name)
+    left = list_nodes_left(cluster, entry, own.name)
     if not left:
-        last = await unprotecting(backend, entry)
+        last = await plan_unprotect(backend, entry)
         return RollingRebootPlan(reboot, (), left_out, {}, last=last)
 
     node = left[0]
@@ -153,13 +155,13 @@ async def plan_rest(
         found = await find_problems(backend, node)
         problems = _list_unaccepted(entry, found.lasting_problems)
 
-    if found is not None and not notes(entry, Mark.REBOOTED, node):
+    if found is not None and not list_notes(entry, Mark.REBOOTED, node):
         await backend.wait_for_answer()
         require_in_service(backend, node, reboot)
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
         of_turn = reboot if updates else replace(reboot, update="")
-        turn = make_turn(cluster, whole, of_turn, done, homes(entry, node))
+        turn = make_turn(cluster, whole, of_turn, done, read_homes(entry, node))
     else:
         due_update = reboot.update if updates else ""
         turn = await _plan_begun_turn(backend, journal, entry, node, due_update)
@@ -168,24 +170,24 @@ async def plan_rest(
     reboots = power_commands.reboot(node, reboot.command) in turn.commands
     unchecked: tuple[str, ...] = ()
     if (reboots or updates) and is_emptied(cluster, entry, node):
-        unchecked = (await ask_shutdown(backend, node)).unchecked  # It is about to go down.
+        unchecked = (await judge_node_shutdown(backend, node)).unchecked  # It is about to go down.
     return RollingRebootPlan(
         reboot=reboot,
         turns=(turn,),
         left_out=left_out,
         undecided={},
         problems=problems,
-        marks=marks_missing(cluster, left, reboot.mark),
+        marks=plan_missing_marks(cluster, left, reboot.mark),
         later=later,
-        last=() if later else await unprotecting(backend, entry),
-        own_node_warnings=reboot_warnings(own, reboot, left if reboots else later),
+        last=() if later else await plan_unprotect(backend, entry),
+        own_node_warnings=warn_of_own_reboot(own, reboot, left if reboots else later),
         unchecked=unchecked,
     )
 
 
 def _list_unaccepted(entry: JournalEntry, problems: Sequence[Problem]) -> tuple[Problem, ...]:
     """Return those of these problems that the operator has not confirmed yet."""
-    accepted = accepted_problems(entry)
+    accepted = read_accepted_problems(entry)
     return tuple(each for each in problems if each.key not in accepted)
 
 
@@ -193,29 +195,31 @@ async def _plan_begun_turn(
     backend: Backend, journal: Journal, entry: JournalEntry, node: str, update: str
 ) -> Turn:
     """Plan the rest of a turn whose evacuation is over. `update`: the command, if it is due."""
-    rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
+    rest = [command async for command in _list_remaining_commands(backend, journal, entry, node)]
     if update:
         rest.insert(0, start_update(node, update, name_current_log(entry, node)))
     return Turn(EvacuationPlan(node, ()), shut_down=(), commands=tuple(rest))
 
 
-async def _rest_of_turn(
+async def _list_remaining_commands(
     backend: Backend, journal: Journal, entry: JournalEntry, node: str
 ) -> AsyncIterator[Command]:
-    """The commands that are left once the node is empty."""
-    cluster, reboot = backend.cluster, reboot_of(entry)
-    done = notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
+    """Yield the commands that are left once the node is empty."""
+    cluster, reboot = backend.cluster, read_reboot(entry)
+    done = list_notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
     if reboot.command:
-        cluster = rebooted(cluster, node)
+        cluster = with_node_rebooted(cluster, node)
         if not done:
             yield power_commands.reboot(node, reboot.command)
-    if not notes(entry, Mark.REBOOTED, node):
+    if not list_notes(entry, Mark.REBOOTED, node):
         for command in reboot.starts_on(node):
             yield command
     if require_node(cluster, node).standby:
         yield node_commands.delete_standby(node)
     ended = {
-        vm: undo_of_shutdown(journal, cluster, vm) for vm in shut_down_there(cluster, entry, node)
+        vm: find_start_steps(journal, cluster, vm) for vm in list_vms_to_start(cluster, entry, node)
     }
-    for command in way_home(cluster, node, homes(entry, node), ended, reboot.restarted):
+    for command in list_return_commands(
+        cluster, node, read_homes(entry, node), ended, reboot.restarted
+    ):
         yield command

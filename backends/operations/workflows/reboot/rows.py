@@ -7,13 +7,14 @@ from collections.abc import Collection, Iterator, Mapping
 from backends.model.cluster import Cluster
 from backends.model.overview import Fate, NodeRow, Row
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.fates import EvacuationPlan, Outcome
-from backends.operations.workflows.reboot.schedule import WAY, RollingRebootPlan
+from backends.operations.workflows.evacuation.plan import EvacuationPlan, Outcome
+from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan
 
 _TWICE = "and again when it returns"
 
 
 def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
+    """Yield a row for each node that is left out, has a turn, or is planned later."""
     for node, why in plan.left_out.items():
         yield NodeRow(node, f"is left out ({why})", is_warning=True)
     for turn in plan.turns:
@@ -25,12 +26,12 @@ def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
 def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
     """Yield the guests that stop in the planned turns."""
     for turn in plan.turns:
-        yield from (_shut_down(name, turn.node) for name in turn.shut_down)
+        yield from (_make_shutdown_row(name, turn.node) for name in turn.shut_down)
         for each in turn.evacuation.vms:
             if each.fate(WAY) is not Outcome.LIVE:
                 target = each.goes_to(WAY)
                 restart = Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
-                yield restart if target else _shut_down(each.vm, turn.node)
+                yield restart if target else _make_shutdown_row(each.vm, turn.node)
 
 
 def list_staying(
@@ -62,12 +63,13 @@ def list_later_downtimes(
         home = homes.get(name, vm.node)
         unless = ", unless it can migrate live" if name in live else ""
         if home in plan.later and name in reboot.shut_down:
-            yield _shut_down(name, home, unless)
+            yield _make_shutdown_row(name, home, unless)
         elif home in plan.later:
             yield Row(name, Fate.RESTARTS, home, why=f"when it leaves, {_TWICE}{unless}")
         elif home != vm.node and name in reboot.restarted:
             yield Row(name, Fate.RESTARTS, vm.node, home, f"when it returns{unless}")
 
 
-def _shut_down(vm: str, node: str, unless: str = "") -> Row:
+def _make_shutdown_row(vm: str, node: str, unless: str = "") -> Row:
+    """Return the row of a VM that is off while its node reboots."""
     return Row(vm, Fate.STOPS, node, why=f"off until {node} is back{unless}")

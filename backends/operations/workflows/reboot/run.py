@@ -47,7 +47,7 @@ from backends.operations.supervising.closing import ClosingCheck
 from backends.operations.supervising.journal import supervise
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
-from backends.operations.workflows.evacuation.fates import EvacuationPlan
+from backends.operations.workflows.evacuation.plan import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
 from backends.operations.workflows.move.queue import MoveQueue, within
 from backends.operations.workflows.reboot.boot_id import (
@@ -55,37 +55,43 @@ from backends.operations.workflows.reboot.boot_id import (
     require_empty,
     wait_for_new_boot,
 )
-from backends.operations.workflows.reboot.failback import ReturnOfVMs
-from backends.operations.workflows.reboot.journal import (
-    AFTER_FAILED_UPDATE,
-    GIVE_UP,
-    GO_ON,
-    Mark,
-    accepted_problems,
-    find_update_mark,
-    homes,
-    is_update_due,
-    list_off,
-    name_with_verb,
-    notes,
-    reboot_of,
-    result_text,
-    standing,
-    unfinished_reboot,
-)
-from backends.operations.workflows.reboot.outdated import outdated
-from backends.operations.workflows.reboot.own_node import (
-    describe_own_reboot,
-)
-from backends.operations.workflows.reboot.prediction import plan_turn
-from backends.operations.workflows.reboot.protection import unprotect
-from backends.operations.workflows.reboot.readiness import (
+from backends.operations.workflows.reboot.examination import (
     examine_after_resync,
     require_as_examined,
     require_ready,
     wait_until_dispensable,
     wait_until_in_service,
 )
+from backends.operations.workflows.reboot.journal import (
+    AFTER_FAILED_UPDATE,
+    GIVE_UP,
+    GO_ON,
+    Mark,
+    describe_progress,
+    describe_result,
+    find_unfinished_reboot,
+    find_update_mark,
+    is_update_due,
+    list_notes,
+    list_off,
+    name_with_verb,
+    read_accepted_problems,
+    read_homes,
+    read_reboot,
+)
+from backends.operations.workflows.reboot.legacy_protection import unprotect
+from backends.operations.workflows.reboot.outdated import find_outdated_nodes
+from backends.operations.workflows.reboot.own_node import (
+    describe_own_reboot,
+)
+from backends.operations.workflows.reboot.plan import (
+    WAY,
+    RollingRebootPlan,
+    find_vms_away,
+    plan_start_on,
+)
+from backends.operations.workflows.reboot.preconditions import why_cannot_leave_service
+from backends.operations.workflows.reboot.prediction import plan_turn
 from backends.operations.workflows.reboot.rejoin import (
     list_promoted,
     manages_libvirt,
@@ -94,22 +100,16 @@ from backends.operations.workflows.reboot.rejoin import (
     wait_for_promotions,
 )
 from backends.operations.workflows.reboot.remaining import (
-    boot_id_before,
+    find_old_boot_id,
+    find_start_steps,
     is_being_rebooted,
     is_emptied,
-    marks_missing,
-    nodes_left,
-    shut_down_there,
-    undo_of_shutdown,
-    unmarking,
+    list_nodes_left,
+    list_vms_to_start,
+    plan_missing_marks,
+    plan_unmarking,
 )
-from backends.operations.workflows.reboot.schedule import (
-    WAY,
-    RollingRebootPlan,
-    away_from,
-    start_there,
-    why_not_now,
-)
+from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from backends.operations.workflows.reboot.update import NodeUpdate
 from backends.operations.workflows.unstandby import end_standby
 
@@ -117,7 +117,7 @@ OnQueue = Callable[[MoveQueue], None]
 """Is given each queue of moves before it runs."""
 
 
-async def rolling_reboot(
+async def run_rolling_reboot(
     run: Run,
     plan: RollingRebootPlan,
     on_queue: OnQueue = lambda _: None,
@@ -130,7 +130,7 @@ async def rolling_reboot(
     """
     if not plan.turns:
         raise Refused("no node can be rebooted")
-    if unfinished_reboot(run.journal, run.cluster) is not None:
+    if find_unfinished_reboot(run.journal, run.cluster) is not None:
         raise Refused(
             "an earlier rolling reboot has not ended", fix=f"`{GO_ON}`, or `{GIVE_UP}` first"
         )
@@ -148,9 +148,9 @@ async def continue_rolling_reboot(
     own_node: str | None = None,
     policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
-    """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
+    """Continue the rolling reboot whose entry `run` has. `accepted`: problems that the operator has
     confirmed meanwhile. `unchecked`: the same for storage, which holds only for this run.
-    `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
+    `own_node`: where vmferry runs. Raises what `run_rolling_reboot` raises."""
     entry = run.entry
     if accepted or run.losses:
         entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted), losses=tuple(run.losses))
@@ -164,23 +164,25 @@ async def continue_rolling_reboot(
 
 
 async def end_rolling_reboot(run: Run) -> None:
-    """Give up the one whose entry `run` has. Its marks are removed; the nodes stay as they are.
-    Raises what `unprotect` raises."""
+    """Give up the rolling reboot whose entry `run` has. Its marks are removed; the nodes stay as
+    they are. Raises what `unprotect` raises."""
     await unprotect(run)
     await _remove_marks(run)
     run.entry.close("given up")
-    text = f"the rolling reboot has ended; {standing(run.cluster, run.entry)}"
-    off = list_off(run.cluster, reboot_of(run.entry), run.entry.notes)
+    text = f"the rolling reboot has ended; {describe_progress(run.cluster, run.entry)}"
+    off = list_off(run.cluster, read_reboot(run.entry), run.entry.notes)
     run.report(Progress("", Stage.DONE, text, partial=bool(off)))
 
 
 async def _remove_marks(run: Run) -> None:
-    for command in unmarking(run.cluster, run.entry):
-        await _unmark(run, command)
+    """Remove this rolling reboot's mark from every node that still has it."""
+    for command in plan_unmarking(run.cluster, run.entry):
+        await _remove_mark(run, command)
 
 
-async def _unmark(run: Run, command: Command) -> None:
-    """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
+async def _remove_mark(run: Run, command: Command) -> None:
+    """Journal the cluster's fingerprint, and remove a node's mark. Without marks, a later run
+    recognizes the cluster only by a fresh fingerprint."""
     run.entry.note(Stage.CLEARING, "the cluster as it is now", fingerprint=fingerprint(run.cluster))
     await run.change(command, Stage.CLEARING)
     await run.backend.refresh()
@@ -204,7 +206,7 @@ class _Round:
         self._entry = run.entry
         self._report = run.report
         self._on_queue = on_queue
-        self._reboot = reboot_of(run.entry)
+        self._reboot = read_reboot(run.entry)
         confirmed = self._reboot.policy
         policy = MigrationPolicy(
             self._reboot.protect or (confirmed.protect and policy.protect),
@@ -214,10 +216,11 @@ class _Round:
         self._run = replace(run, terms=MigrationTerms(policy, risks=run.terms.risks), forecasts=())
 
     async def run(self) -> None:
+        """Take the remaining turns, up to the end or the next pause."""
         node: str | None = None
         try:
-            await self._mark()
-            while left := nodes_left(self._backend.cluster, self._entry, self._own_node):
+            await self._mark_nodes()
+            while left := list_nodes_left(self._backend.cluster, self._entry, self._own_node):
                 node = left[0]
                 stopped = (*self._reboot.restarted, *self._reboot.shut_down)
                 async with ClosingCheck(
@@ -232,13 +235,14 @@ class _Round:
             node = None
             await unprotect(self._run)
             self._entry.close("done")
-            self._say_done(result_text(self._backend.cluster, self._entry))
+            self._say_done(describe_result(self._backend.cluster, self._entry))
         except VmferryError as error:
-            await self._stop(node, error)
+            await self._fail(node, error)
 
-    async def _stop(self, node: str | None, error: VmferryError) -> None:
-        """Raise what the operator has to know. If no turn has begun, nothing is left behind."""
-        if not any(notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
+    async def _fail(self, node: str | None, error: VmferryError) -> None:
+        """Raise the error with the state of the nodes and advice. If no turn has begun, remove the
+        marks and close the entry instead, and raise the error as it is."""
+        if not any(list_notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
             await _remove_marks(self._run)
             self._entry.close(f"not begun: {error.what}")
             raise error
@@ -247,7 +251,7 @@ class _Round:
         if node:
             stopped += f" at {node}"
         raise WorkflowFailed(
-            f"{with_reason(stopped, error.text)}. Now {standing(cluster, self._entry)}",
+            f"{with_reason(stopped, error.text)}. Now {describe_progress(cluster, self._entry)}",
             fix=self._advise_after_failure(node, error),
         ) from error
 
@@ -256,7 +260,9 @@ class _Round:
         cluster = self._backend.cluster
         steps = [error.fix] if error.fix else []
         if node and cluster.stale_pacemaker() is None:
-            obstacle = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
+            obstacle = why_cannot_leave_service(
+                cluster, node, self._reboot.mark, self._reboot.voters
+            )
             if obstacle is not None and obstacle not in error.text:
                 steps.append(obstacle)
         if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
@@ -266,27 +272,31 @@ class _Round:
         return "; then ".join(steps)
 
     def _say_paused(self, node: str, pause: Pause) -> None:
+        """Report the pause, the guests that are off during it, and how to continue."""
         state = _PAUSED[pause].format(node)
         if off := list_off(self._backend.cluster, self._reboot, self._entry.notes):
             state += f", and {name_with_verb(off)} OFF"
         self._say_done(f"paused: {state}. `{GO_ON}` resumes it")
 
     def _say_done(self, text: str) -> None:
+        """Report the last line."""
         self._report(Progress("", Stage.DONE, text))
 
     def _say_step(self, text: str, step: TurnStep) -> None:
+        """Report the next step of a node's turn."""
         self._report(Progress("", Stage.PREPARING, text, turn=step))
 
     def _note(self, mark: Mark, node: str, text: str = "", **fields: Any) -> None:
+        """Write into the journal how far this node has come."""
         self._entry.note(mark, text or mark.value, node=node, **fields)
 
-    async def _mark(self) -> None:
+    async def _mark_nodes(self) -> None:
         """Tell everybody which nodes are going to be rebooted. Raises `Refused` if another operator
         has just done the same."""
         backend, mark = self._backend, self._reboot.mark
         await self._run.wait_for_migrations()
-        left = nodes_left(backend.cluster, self._entry, self._own_node)
-        for command in marks_missing(backend.cluster, left, mark):
+        left = list_nodes_left(backend.cluster, self._entry, self._own_node)
+        for command in plan_missing_marks(backend.cluster, left, mark):
             await self._run.change(command, Stage.PREPARING)
         await backend.refresh()
         for node in backend.cluster.nodes:
@@ -296,68 +306,70 @@ class _Round:
     async def _take_turn(self, node: str) -> Pause | None:
         """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
         self._say_step(f"checking {node}", TurnStep(node))
-        if not notes(self._entry, Mark.REBOOTED, node):
+        if not list_notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
-                await self._empty(node)
+                await self._empty_node(node)
                 if is_update_due(self._entry, node):
                     # An update may restart the node's storage or corosync, as a reboot does.
                     await NodeUpdate(self._run, node).run(partial(self._require_spare, node))
-                if self._pauses(node, Pause.BEFORE):
+                if self._begin_pause_if_due(node, Pause.BEFORE):
                     return Pause.BEFORE
                 await self._send_reboot(node)
-            if (before := boot_id_before(self._entry, node)) is not None:
+            if (before := find_old_boot_id(self._entry, node)) is not None:
                 await wait_for_new_boot(self._backend, node, before, self._report)
             await self._rejoin(node)
             self._note(Mark.REBOOTED, node)
-        if self._pauses(node, Pause.AFTER):
+        if self._begin_pause_if_due(node, Pause.AFTER):
             return Pause.AFTER
         await self._return_to_service(node)
-        await _unmark(self._run, node_commands.unmark_for_reboot(node))
+        await _remove_mark(self._run, node_commands.unmark_for_reboot(node))
         self._note(Mark.DONE, node)
         return None
 
     async def _rejoin(self, node: str) -> None:
+        """Bring the booted node back into the cluster, and report if it is still outdated."""
         backend = self._backend
         await rejoin(self._run, node, self._reboot.starts_on(node))
         if not manages_libvirt(backend.cluster):
             await self._wait_for_libvirt(node)
         with suppress(Refused):  # it does not tell its kernel
-            for reason in (await outdated(backend, [node])).values():
+            for reason in (await find_outdated_nodes(backend, [node])).values():
                 text = f"{node} is still outdated: {reason}"
                 self._note(Mark.OUTDATED, node, text)
                 self._report(Progress("", Stage.PROVING, text, is_note=True))
 
     async def _wait_for_libvirt(self, node: str) -> None:
+        """Wait for libvirt on the node, unless it had none before the rolling reboot."""
         if node not in self._reboot.without_libvirt:
             await wait_for_libvirt(self._backend, node, self._report)
 
-    def _pauses(self, node: str, pause: Pause) -> bool:
-        """Whether to pause here; each pause is made once."""
-        made = any(note.pause == pause for note in notes(self._entry, Mark.PAUSED, node))
+    def _begin_pause_if_due(self, node: str, pause: Pause) -> bool:
+        """Return whether to pause here, and journal that, so that each pause is made once."""
+        made = any(note.pause == pause for note in list_notes(self._entry, Mark.PAUSED, node))
         if made or pause not in self._reboot.pauses:
             return False
         self._note(Mark.PAUSED, node, pause, pause=pause)
         return True
 
-    async def _empty(self, node: str) -> None:
+    async def _empty_node(self, node: str) -> None:
         """Bring the node into standby, with nothing on it."""
         backend = self._backend
         if is_emptied(backend.cluster, self._entry, node):
             return
-        accepted = accepted_problems(self._entry)
+        accepted = read_accepted_problems(self._entry)
         found = await require_ready(self._run, node, self._reboot, accepted)
         examined = backend.cluster
         plan = await plan_turn(backend, node, self._reboot, found)
         self._note_beginning(node)
         if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
             for vm in ended:
-                await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
+                await self._change_vm(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
             plan = await plan_turn(backend, node, self._reboot, found)
         await self._evacuate(plan, found, examined)
 
     def _note_beginning(self, node: str) -> None:
         """Journal where the VMs and the promoted instances are, unless the turn has begun."""
-        if notes(self._entry, Mark.BEGUN, node):
+        if list_notes(self._entry, Mark.BEGUN, node):
             return
         cluster = self._backend.cluster
         places = tuple((vm.id, vm.node) for vm in cluster.vms if vm.node is not None)
@@ -399,7 +411,8 @@ class _Round:
         async with supervise(run):
             yield run
 
-    async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
+    async def _change_vm(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
+        """Stop or start a VM under supervision. Raises `Refused` if `change` is a refusal."""
         if isinstance(change, str):
             raise Refused(change)
         async with self._supervise(change.commands) as run:
@@ -417,6 +430,7 @@ class _Round:
         await require_empty(backend, node)
 
     async def _send_reboot(self, node: str) -> None:
+        """Check the empty node a last time, journal its boot id, and send the reboot command."""
         if not self._reboot.command:
             return
         backend = self._backend
@@ -435,23 +449,24 @@ class _Round:
         """End the standby, and bring everybody home who was there."""
         backend, restarted = self._backend, self._reboot.restarted
         await self._run.wait_for_migrations()
-        returning = away_from(backend.cluster, homes(self._entry, node))
+        returning = find_vms_away(backend.cluster, read_homes(self._entry, node))
         self._say_step(f"returning {node} to service", TurnStep(node, returning))
         if require_node(backend.cluster, node).standby:
             async with self._supervise([node_commands.delete_standby(node)]) as run:
                 await end_standby(run, node, confirmed=restarted)
         await self._wait_for_libvirt(node)
-        for note in notes(self._entry, Mark.PROMOTED, node):
+        for note in list_notes(self._entry, Mark.PROMOTED, node):
             await wait_for_promotions(backend, note.places, self._report)
-        for vm in shut_down_there(backend.cluster, self._entry, node):
-            undo = undo_of_shutdown(self._journal, backend.cluster, vm)
-            await self._change(start_there(vm, node, undo))
-        places = homes(self._entry, node)
-        if away_from(backend.cluster, places):
+        for vm in list_vms_to_start(backend.cluster, self._entry, node):
+            undo = find_start_steps(self._journal, backend.cluster, vm)
+            await self._change_vm(plan_start_on(vm, node, undo))
+        places = read_homes(self._entry, node)
+        if find_vms_away(backend.cluster, places):
             found = await examine_after_resync(backend, self._report)
-            await ReturnOfVMs(backend, places, restarted, found, self._move).run(self._report)
+            await ReturnOfVMs(backend, places, restarted, found, self._move_vms).run(self._report)
 
-    async def _move(self, moves: Sequence[Move]) -> None:
+    async def _move_vms(self, moves: Sequence[Move]) -> None:
+        """Carry these moves out in a supervised queue."""
         targets = {move.vm: move.node for move in moves}
         async with self._supervise([constraint_commands.moves(targets)]) as run:
             queue = MoveQueue(self._backend, moves, within(run))

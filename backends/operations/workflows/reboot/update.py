@@ -23,8 +23,13 @@ from backends.model.update import (
 )
 from backends.operations.progress import Progress, Stage, TurnStep
 from backends.operations.sending.run import Run
-from backends.operations.workflows.reboot.journal import Mark, find_update_mark, notes, reboot_of
-from backends.operations.workflows.reboot.readiness import let_pass
+from backends.operations.workflows.reboot.examination import let_time_pass
+from backends.operations.workflows.reboot.journal import (
+    Mark,
+    find_update_mark,
+    list_notes,
+    read_reboot,
+)
 
 ANSWERS_WITHIN_S = 600.0
 """An update may restart sshd or the network. The update itself has no time limit."""
@@ -35,8 +40,8 @@ _REPORT_EVERY_S = 60.0
 def name_current_log(entry: JournalEntry, node: str) -> str:
     """Return the log of the running or the next attempt. A new attempt begins only after the
     operator has been told that the last one failed."""
-    failures = len(notes(entry, Mark.UPDATE_FAILED, node))
-    return name_log(reboot_of(entry).mark, node, failures + 1)
+    failures = len(list_notes(entry, Mark.UPDATE_FAILED, node))
+    return name_log(read_reboot(entry).mark, node, failures + 1)
 
 
 class NodeUpdate:
@@ -74,8 +79,9 @@ class NodeUpdate:
         )
 
     async def _start(self) -> None:
+        """Journal the update, and start it on the node. Raises `WorkflowFailed`."""
         node, entry = self._node, self._run.entry
-        command = start_update(node, reboot_of(entry).update, self._log)
+        command = start_update(node, read_reboot(entry).update, self._log)
         entry.note(Mark.UPDATING, self._log, node=node)
         try:
             with suppress(Unreachable, TimedOut):  # The node will tell whether it has started.
@@ -104,10 +110,11 @@ class NodeUpdate:
             elif now - reported_at >= _REPORT_EVERY_S:
                 reported_at = now
                 self._say(f"updating {self._node}, no output for {span_text(now - printed_at)}")
-            await let_pass(self._run.backend, _ASK_EVERY_S)
+            await let_time_pass(self._run.backend, _ASK_EVERY_S)
 
     async def _read(self) -> UpdateReading:
-        """Ask the node until it answers. Raises `WorkflowFailed`."""
+        """Return the update's state and new output. Ask the node until it answers. Raises
+        `WorkflowFailed`."""
         backend, node = self._run.backend, self._node
         probe = probe_update(self._log, self._offset_bytes)
         began, limit_s = backend.cluster.taken_at, stretch(ANSWERS_WITHIN_S)
@@ -128,9 +135,10 @@ class NodeUpdate:
             if not was_silent:
                 was_silent = True
                 self._say(f"{node} does not answer; vmferry waits up to {span_text(limit_s)}")
-            await let_pass(backend, _ASK_EVERY_S)
+            await let_time_pass(backend, _ASK_EVERY_S)
 
     def _report_output(self, reading: UpdateReading) -> None:
+        """Report the new lines of output, and keep an unfinished one for the next reading."""
         self._offset_bytes += len(reading.output)
         lines = (self._unfinished_line + reading.output).split(b"\n")
         self._unfinished_line = b""
@@ -141,4 +149,5 @@ class NodeUpdate:
             self._run.report(Progress("", Stage.CHANGING, text, node=self._node, is_output=True))
 
     def _say(self, text: str) -> None:
+        """Report the state of the update as a step of the node's turn."""
         self._run.report(Progress("", Stage.CHANGING, text, turn=TurnStep(self._node)))

@@ -13,7 +13,7 @@ from backends.model.migration import MigrationPolicy
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.scene import living, place

@@ -10,7 +10,7 @@ from backends.model.overview import PlanEdits
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.resume import find_interrupted, resume
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.scene import boots, left_behind, living, place
 from support.operations.staged import StagedCluster

@@ -14,15 +14,15 @@ from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 from backends.operations.progress import Stage
 from backends.operations.workflows.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
-from backends.operations.workflows.reboot.failback import ReturnOfVMs
-from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
-from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
-from backends.operations.workflows.reboot.readiness import (
+from backends.operations.workflows.reboot.examination import (
     PASSED_WITHIN_S,
     examine_after_resync,
     require_no_departure,
     wait_until_dispensable,
 )
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
+from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from support.operations.acts import end_reboot, go_on, rolling_reboot
 from support.operations.scene import place, typed
 from support.operations.states import BLOCKED, NO_LIBVIRT, OFFLINE, with_node, with_vm

@@ -10,7 +10,7 @@ from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.checks.unmounts import add_killed_guests, find_killed_domains
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.states import MIGRATE, service, with_node, with_resources, with_vm
 from support.pacemaker import cibs

@@ -26,14 +26,14 @@ from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.pins import plan_pins
 from backends.operations.workflows.change.prediction import predict_change
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.failback import find_returns
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.move.start import can_run_together
 from backends.operations.workflows.power.shutdown.options import ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
-from backends.operations.workflows.reboot.failback import ReturnOfVMs
+from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.acts import confirm, make_change, move, next_start, planned_move
 from support.operations.scene import left_behind

@@ -27,7 +27,7 @@ from backends.model.findings import Finding, State
 from backends.model.impact import Effect
 from backends.model.plan import VerdictKind
 from backends.operations.planning.proposal import Context
-from backends.operations.workflows.evacuation.fates import EvacuationWay
+from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.acts import confirm, planned_move
 from support.storage.cases import Outputs, answer, bad, context, disk, places

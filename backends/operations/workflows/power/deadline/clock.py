@@ -14,7 +14,8 @@ TICK_S = 0.25
 
 
 class Clock:
-    """Its limits never grow for a slow node, because the battery does not last longer then."""
+    """The time of a shutdown. Its limits never grow for a slow node, because the battery does not
+    last longer then."""
 
     def __init__(self, within_s: float, began: float | None) -> None:
         self.times = make_timetable(within_s)
@@ -22,9 +23,11 @@ class Clock:
 
     @property
     def now_s(self) -> float:
+        """The seconds since the shutdown began."""
         return time.monotonic() - self._began
 
     def left_s(self, moment_s: float) -> float:
+        """Return the seconds until this moment of the timetable, or 0 if it has passed."""
         return max(0.0, moment_s - self.now_s)
 
     async def wait(self, condition: Callable[[], bool], until_s: float) -> bool:

@@ -39,8 +39,9 @@ class Sight(Struct, frozen=True):
     """Whether it has stopped answering since."""
 
 
-async def look_at(backend: Backend, node: str) -> Sight | None:
-    """Return `None` if the node does not tell which guests it runs."""
+async def read_domain_states(backend: Backend, node: str) -> Sight | None:
+    """Ask a node for the states of its domains. Return `None` if the node does not tell which
+    guests it runs."""
     facts = await backend.collect(node, (DOMAINS, HALTED, PROCESSES))
     names = list_guests(facts)
     if names is None:

@@ -25,7 +25,7 @@ from backends.operations.workflows.power.deadline.domain_states import (
     RUNNING,
     Sight,
     list_destroyed,
-    look_at,
+    read_domain_states,
 )
 
 _LOOK_EVERY_S = 1.5
@@ -39,8 +39,9 @@ _AT_ONCE = 4
 """Commands for one node. By default, sshd allows ten sessions on a connection."""
 
 
-class Guests:
-    """`until`: the last thing to stop, for the marks."""
+class GuestStopper:
+    """Watches the guests of all nodes, and shuts them down in time. `until`: the last thing to
+    stop, for the marks."""
 
     def __init__(self, run: Run, clock: Clock, until: str) -> None:
         self._run, self._clock, self._until = run, clock, until
@@ -51,7 +52,9 @@ class Guests:
         self._disabled_s: float | None = None
         self._sending: dict[Command, asyncio.Task[None]] = {}
         self._answered_s: dict[Command, float] = {}
-        self._slots = {name: asyncio.Semaphore(_AT_ONCE) for name in policy.list_hosts(run.cluster)}
+        self._slots = {
+            name: asyncio.Semaphore(_AT_ONCE) for name in policy.list_host_names(run.cluster)
+        }
         self._failed: set[Command] = set()
         self._reported: set[str] = set()
         self.homes: dict[str, str] = {}
@@ -61,6 +64,7 @@ class Guests:
 
     @property
     def now(self) -> policy.Situation:
+        """All that the policy needs to know at this moment."""
         return policy.Situation(
             self._run.cluster,
             dict(self._sights),
@@ -73,8 +77,10 @@ class Guests:
     @asynccontextmanager
     async def ending(self) -> AsyncIterator[None]:
         """Shut down each guest that runs or appears while the context lasts."""
-        loops = [self._repeat(partial(self._look, node), _LOOK_EVERY_S) for node in self._slots]
-        loops.append(self._repeat(self._disable, TICK_S))
+        loops = [
+            self._repeat(partial(self._observe_node, node), _LOOK_EVERY_S) for node in self._slots
+        ]
+        loops.append(self._repeat(self._disable_vms, TICK_S))
         loops.append(self._repeat(self._send_due, TICK_S))
         tasks = [*map(asyncio.create_task, loops)]
         try:
@@ -97,19 +103,22 @@ class Guests:
         await self._clock.wait(have_ended, self._clock.times.give_up_storage_s)
 
     async def _repeat(self, step: Callable[[], Awaitable[None]], every_s: float) -> None:
+        """Run a step again and again until it is cancelled, and report its failures."""
         while True:
             failure = await attempt(step())
-            self._report(failure)
+            self._report_once(failure)
             await asyncio.sleep(_LOOK_EVERY_S if failure else every_s)
 
-    def _report(self, failure: str | None) -> None:
+    def _report_once(self, failure: str | None) -> None:
+        """Report a failure, unless the same one has been reported."""
         if failure and failure not in self._reported:
             self._reported.add(failure)
             self._run.say(Stage.CHANGING, f"continuing after an error ({failure})", is_note=True)
 
-    async def _look(self, node: str) -> None:
+    async def _observe_node(self, node: str) -> None:
+        """Ask a node about its guests, and note where they run and which were forced off."""
         before, began_s = self._sights.get(node), self._clock.now_s
-        sight = await look_at(self._run.backend, node)
+        sight = await read_domain_states(self._run.backend, node)
         if sight is None:
             self._sights[node] = before and replace(before, is_silent=True)
             return
@@ -125,7 +134,7 @@ class Guests:
             # The runs of all nodes ask it. If it is slow, it needs its time to stop the storage.
             await asyncio.sleep(min(2 * (self._clock.now_s - began_s), _LONGEST_REST_S))
 
-    async def _disable(self) -> None:
+    async def _disable_vms(self) -> None:
         """Disable the VMs, and again if a start that is still running enables some."""
         run, clock = self._run, self._clock
         if self._rules is None:
@@ -145,6 +154,7 @@ class Guests:
         self._has_written = True
 
     def _list_edits(self, cluster: Cluster) -> edits.Write:
+        """Return the write that disables the VMs and, if possible, protects their stops."""
         vms, owner = policy.list_vms_to_disable(self.now), self._run.life.owner
         stops = edits.stop_vms(cluster, owner, until=self._until, starts_by_itself=True, vms=vms)
         if self._rules is None or not self._may_protect:
@@ -155,6 +165,7 @@ class Guests:
         return (*stops, *protection.protect_stops(cluster, enabled, self._rules, left_s))
 
     async def _send_due(self) -> None:
+        """Begin to send each command that is due, unless it is under way or was just answered."""
         # The run on another node may have been the one to disable them.
         if self._disabled_s is None and not policy.list_vms_to_disable(self.now):
             self._disabled_s = self._clock.now_s
@@ -174,6 +185,7 @@ class Guests:
                     task.cancel()
 
     async def _send(self, command: Command) -> None:
+        """Send a command to its node, and note the result. A failure is reported if it repeats."""
         run, meaning = self._run, command.meaning
         if command in self._answered_s:  # It has been announced.
             run = replace(run, report=lambda _: None)
@@ -184,7 +196,7 @@ class Guests:
             self.forced.add(meaning.name)
         # One failure mostly means that the guest has just ended, or that another run was faster.
         if command in self._failed and _HAS_ENDED not in (failure or ""):
-            self._report(failure)
+            self._report_once(failure)
         elif failure:
             self._failed.add(command)
         self._answered_s[command] = self._clock.now_s

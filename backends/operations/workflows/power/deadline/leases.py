@@ -16,7 +16,8 @@ _LOCKSPACE = re.compile(r"^s ([^:]*:\d+:(/.*):\d+)", re.MULTILINE)
 
 
 async def leave_lockspaces(run: Run, node: str) -> None:
-    """Call it only for a node without guests: sanlock kills those that hold a lease."""
+    """Leave the node's sanlock lockspaces on the cluster's file systems. Call it only for a node
+    without guests: sanlock kills those that hold a lease."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.checks.storage.sanlock import STATUS
 

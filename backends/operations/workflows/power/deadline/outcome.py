@@ -9,9 +9,11 @@ from backends.model.text import all_of
 
 @dataclass
 class Outcome:
-    """The run fills it in as it goes, so that it is also known after an interruption."""
+    """The result of the shutdown. The run fills it in as it goes, so that it is also known after an
+    interruption."""
 
     forced: list[str] = field(default_factory=list)
+    """The guests whose power was cut."""
     still_running: list[str] = field(default_factory=list)
     silent_nodes: list[str] = field(default_factory=list)
     doubtful_nodes: list[str] = field(default_factory=list)
@@ -23,6 +25,7 @@ class Outcome:
 
     @property
     def is_success(self) -> bool:
+        """Whether the last step has succeeded, and all guests are known to be off."""
         return self.has_finished and not self.still_running and not self.doubtful_nodes
 
     def __str__(self) -> str:

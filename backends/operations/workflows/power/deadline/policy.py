@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
+from backends.analysis.power.state import list_hosts
+from backends.model.cluster import LOST, VM, Cluster, Phase, VMState
 from backends.model.commands import guest_commands, history_commands, power_commands
 from backends.model.daemons import MONOLITHIC
 from backends.model.plan import Command
@@ -22,6 +23,8 @@ _RESUMABLE = ("paused (user)", "paused (I/O error)", "paused (watchdog)", "pause
 
 @dataclass(frozen=True)
 class Situation:
+    """What Pacemaker and the nodes have said, at one moment of the shutdown."""
+
     cluster: Cluster
     sights: Mapping[str, Sight | None]
     """`None` for a node that has never answered. One that is still being asked is missing."""
@@ -39,6 +42,7 @@ class Situation:
 
     @cached_property
     def answers(self) -> dict[str, Sight]:
+        """The last answer of each node that still answers."""
         return {node: each for node, each in self.sights.items() if each and not each.is_silent}
 
     @cached_property
@@ -51,11 +55,13 @@ class Situation:
         return places
 
     def name_of(self, domain: str) -> str:
+        """Return the id of the domain's resource, or the domain's name if it has none."""
         return self.vms[domain].id if domain in self.vms else domain
 
 
-def list_hosts(cluster: Cluster) -> list[str]:
-    return [node.name for node in cluster.nodes if node.kind is not NodeKind.GUEST]
+def list_host_names(cluster: Cluster) -> list[str]:
+    """Return the names of all nodes that are not themselves guests."""
+    return [node.name for node in list_hosts(cluster)]
 
 
 def is_cut_off(cluster: Cluster) -> bool:
@@ -66,8 +72,8 @@ def is_cut_off(cluster: Cluster) -> bool:
 
 
 def list_vms_to_disable(now: Situation) -> list[VM]:
-    """Include the VMs that Pacemaker leaves alone: a probe, or the end of a maintenance, would
-    start them again."""
+    """Return the enabled VMs that can be disabled now. Include the VMs that Pacemaker leaves alone:
+    a probe, or the end of a maintenance, would start them again."""
     if is_cut_off(now.cluster):
         return []
     enabled = (vm for vm in now.cluster.vms if not vm.is_disabled and not vm.orphan)
@@ -91,20 +97,21 @@ def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
         return
     elif sight.has_libvirt:
         for domain, state in sight.domains.items():
-            yield from _treat_guest(now, node, domain, state)
+            yield from _list_guest_commands(now, node, domain, state)
     elif sight.domains and (host := now.cluster.node(node)):
         verb = "restart" if host.hypervisor.is_hung else "start"
         yield power_commands.systemctl(node, verb, host.hypervisor.daemons.main or MONOLITHIC)
 
 
-def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator[Command]:
+def _list_guest_commands(now: Situation, node: str, domain: str, state: str) -> Iterator[Command]:
+    """Yield what one guest needs now: an abort of its migration, a resume, or its power button."""
     vm = now.vms.get(domain)
     is_patient = now.now_s < now.times.ask_all_s
     if is_patient and _would_be_restarted(now, vm, node):
         return
-    if _is_source_of_copy(now, node, domain, state):
+    if _is_migration_source(now, node, domain, state):
         yield guest_commands.abort_job(domain, node)
-    if state in _RESUMABLE and _is_only_copy(now, node, domain):
+    if state in _RESUMABLE and _is_only_instance(now, node, domain):
         yield guest_commands.resume_guest(domain, node)
     if state.startswith("pmsuspended"):
         yield guest_commands.wake_guest(domain, node)
@@ -115,6 +122,7 @@ def _treat_guest(now: Situation, node: str, domain: str, state: str) -> Iterator
 
 
 def _would_be_restarted(now: Situation, vm: VM | None, node: str) -> bool:
+    """Return whether Pacemaker might start this guest again if it shut down now."""
     # A domain without a resource may belong to a VM whose definition could not be read.
     owners = [vm] if vm else [each for each in now.cluster.vms if each.domain is None]
     if is_cut_off(now.cluster) or all(each.is_disabled or each.orphan for each in owners):
@@ -122,7 +130,8 @@ def _would_be_restarted(now: Situation, vm: VM | None, node: str) -> bool:
     return now.cluster.stale_pacemaker() is None or now.answers[node].has_pacemaker
 
 
-def _is_source_of_copy(now: Situation, node: str, domain: str, state: str) -> bool:
+def _is_migration_source(now: Situation, node: str, domain: str, state: str) -> bool:
+    """Return whether the domain is migrating away from this node."""
     migration = now.cluster.migration(now.name_of(domain))
     if migration is not None:
         return migration.source == node and migration.phase is Phase.COPYING
@@ -131,16 +140,19 @@ def _is_source_of_copy(now: Situation, node: str, domain: str, state: str) -> bo
     return state == RUNNING and "paused (migrating)" in states
 
 
-def _is_only_copy(now: Situation, node: str, domain: str) -> bool:
+def _is_only_instance(now: Situation, node: str, domain: str) -> bool:
+    """Return whether the domain is not migrating, and no other node should have an instance of
+    it."""
     if now.places[domain] != [node] or now.cluster.migration(now.name_of(domain)):
         return False
     vm = now.vms.get(domain)
     if vm and vm.nodes:
         return all(each in now.answers for each in vm.nodes)
-    return all(each in now.sights for each in list_hosts(now.cluster))
+    return all(each in now.sights for each in list_host_names(now.cluster))
 
 
 def _waits_for_turn(now: Situation, vm: VM) -> bool:
+    """Return whether the VM waits for its agent's head start, or for what has to stop before it."""
     has_pacemaker = now.cluster.stale_pacemaker() is None
     if has_pacemaker and now.now_s < now.disabled_s + HEAD_START_S:
         return True
@@ -154,7 +166,7 @@ def list_stopping_services(cluster: Cluster) -> list[str]:
     """Return the active storage and other resources that Pacemaker is able to stop."""
     if cluster.maintenance:
         return []
-    active = (each for each in edits.list_services(cluster) if each.roles or each.pending)
+    active = (each for each in edits.list_services_to_stop(cluster) if each.roles or each.pending)
     return [each.id for each in active if each.managed and not each.blocked]
 
 
@@ -187,10 +199,11 @@ def list_empty_nodes(now: Situation) -> list[str]:
 
 def list_doubtful_nodes(now: Situation) -> list[str]:
     """Return the silent nodes on which guests may still run."""
-    return [name for name in list_hosts(now.cluster) if _is_doubtful(now, name)]
+    return [name for name in list_host_names(now.cluster) if _is_doubtful(now, name)]
 
 
 def _is_doubtful(now: Situation, name: str) -> bool:
+    """Return whether this node is silent, and may still run guests."""
     if sight := now.sights.get(name):
         return sight.is_silent and bool(sight.domains)
     node = now.cluster.node(name)
@@ -212,7 +225,7 @@ def list_awaited(now: Situation) -> list[str]:
     awaited = {*list_running(now)}
     times = now.times
     if now.now_s < times.ask_all_s:
-        awaited.update(name for name in list_hosts(now.cluster) if name not in now.sights)
+        awaited.update(name for name in list_host_names(now.cluster) if name not in now.sights)
     # A silent node may run a shutdown of its own, which forces its guests at about the same time.
     if now.now_s < times.force_s + (times.give_up_storage_s - times.force_s) / 4:
         awaited.update(list_doubtful_nodes(now))

@@ -37,6 +37,7 @@ class StopRules(Struct, frozen=True):
 
 
 def read_stop_rules(cib: bytes) -> StopRules:
+    """Read the order of the stops, and the operations to override, from the CIB."""
     shared = read_shared(cib)
     config, dependencies = shared.resolve(), shared.dependencies
     stops_after: dict[str, frozenset[str]] = {}
@@ -66,12 +67,17 @@ def protect_stops(
         if vm.shutdown_limit_s is not None and vm.shutdown_limit_s < left_s:
             options["timeout"] = f"{math.ceil(left_s) + _MARGIN_S}s"
         if options and vm.id in rules.stops:
-            yield _override(vm, "stop", rules.stops[vm.id], options)
+            yield _override_operation(vm, "stop", rules.stops[vm.id], options)
         if vm.id in rules.fencing_monitors:
-            yield _override(vm, "monitor", rules.fencing_monitors[vm.id], {"on-fail": "block"})
+            yield _override_operation(
+                vm, "monitor", rules.fencing_monitors[vm.id], {"on-fail": "block"}
+            )
 
 
-def _override(vm: VM, name: str, operation: Options, options: Mapping[str, str]) -> Command:
+def _override_operation(
+    vm: VM, name: str, operation: Options, options: Mapping[str, str]
+) -> Command:
+    """Return the temporary edit that sets these options on one of the VM's operations."""
     command = op_commands.set_operation(vm.id, {**dict(operation), "name": name, **options})
     return edit_marks.for_now(replace(command, purpose=_PURPOSE))
 
@@ -98,7 +104,8 @@ def list_failure_probes(cluster: Cluster) -> Iterator[Command]:
 
 
 def _is_override(vm: VM, record: Record) -> bool:
-    """Tell it from the record of a move, which sets options of no other operations than these."""
+    """Return whether the record is a shutdown's override. That of a move sets options only on
+    `migrate_to` and `migrate_from`."""
     migrations = (vm.settings.migrate_to, vm.settings.migrate_from)
     of_moves = {None, *(dict(each)["id"] for each in migrations if each)}
     return any(each.operation not in of_moves for each in record.settings)

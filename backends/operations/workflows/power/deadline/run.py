@@ -26,7 +26,7 @@ from backends.operations.sending.run import Run
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.deadline import policy
 from backends.operations.workflows.power.deadline.clock import Clock, attempt
-from backends.operations.workflows.power.deadline.guest_stopper import Guests
+from backends.operations.workflows.power.deadline.guest_stopper import GuestStopper
 from backends.operations.workflows.power.deadline.leases import leave_lockspaces
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.protection import (
@@ -35,7 +35,7 @@ from backends.operations.workflows.power.deadline.protection import (
 )
 from backends.operations.workflows.power.shutdown.node_survey import DLM
 from backends.operations.workflows.power.shutdown.options import POWER_OFF, Depth, ShutdownOptions
-from backends.operations.workflows.reboot.boot_id import BOOT_ID, boot_id
+from backends.operations.workflows.reboot.boot_id import BOOT_ID, read_boot_id
 
 _RETRY_AFTER_S = 1.0
 _POWER_OFF_ATTEMPTS = 3
@@ -44,10 +44,12 @@ _LEAST_S = 1.0
 
 
 class TimedShutdown:
+    """One run of a shutdown with a deadline."""
+
     def __init__(self, run: Run, options: ShutdownOptions, clock: Clock, outcome: Outcome) -> None:
         self._run, self._options, self._clock, self._outcome = run, options, clock, outcome
         self._until = options.depth.name.lower()
-        self._guests = Guests(run, clock, self._until)
+        self._guests = GuestStopper(run, clock, self._until)
         self._first = run.cluster
         self._units: dict[str, tuple[tuple[str, str], ...]] = {}
         self._boot_ids: dict[str, str] = {}
@@ -55,9 +57,13 @@ class TimedShutdown:
         self._fallen_silent: set[str] = set()
 
     async def carry_out(self) -> None:
-        """Raises `WorkflowFailed` at the very end, if a guest or the last step was given up."""
+        """Stop guests, storage, Pacemaker and nodes, as far as was asked. Raises `WorkflowFailed`
+        at the very end, if a guest or the last step was given up."""
         depth, outcome = self._options.depth, self._outcome
-        questions = (*map(self._identify, policy.list_hosts(self._first)), self._identify_entry())
+        questions = (
+            *map(self._identify, policy.list_host_names(self._first)),
+            self._identify_entry(),
+        )
         tasks = [*map(asyncio.create_task, questions)]
         try:
             async with self._guests.ending():
@@ -79,7 +85,8 @@ class TimedShutdown:
         self._run.say(Stage.DONE, str(outcome))
 
     async def _identify(self, node: str) -> None:
-        """Ask early for what the last steps need, since they have the least time."""
+        """Read the node's cluster services and boot id early, since the last steps have the least
+        time. Repeat that until it answers."""
         while True:
             outputs = (await self._run.backend.collect(node, (ENABLED, BOOT_ID))).outputs
             if outputs.get(ENABLED.name, NO_ANSWER).answered:
@@ -89,16 +96,18 @@ class TimedShutdown:
             await asyncio.sleep(_RETRY_AFTER_S)
 
     async def _identify_entry(self) -> None:
+        """Read the boot id of the machine through which vmferry reaches the nodes."""
         self._entry_boot_id = await self._run.backend.entry_boot_id()
 
     def _record_guests(self) -> None:
+        """Note in the outcome which guests were forced off or still run, and the silent nodes."""
         now, outcome = self._guests.now, self._outcome
         outcome.forced = sorted(map(now.name_of, self._guests.forced))
         outcome.still_running = sorted({*policy.list_running(now)} - {*outcome.forced})
         outcome.doubtful_nodes = policy.list_doubtful_nodes(now)
         outcome.silent_nodes = [
             name
-            for name in policy.list_hosts(now.cluster)
+            for name in policy.list_host_names(now.cluster)
             if now.sights.get(name) is None or name in outcome.doubtful_nodes
         ]
 
@@ -119,7 +128,9 @@ class TimedShutdown:
             self._outcome.steps.append("the shutdown is not recorded in the CIB")
         if depth is Depth.GUESTS:
             return True
-        active = [each.id for each in edits.list_services(cluster) if each.roles or each.pending]
+        active = [
+            each.id for each in edits.list_services_to_stop(cluster) if each.roles or each.pending
+        ]
         if cluster.stale_pacemaker():
             if active:
                 self._outcome.steps.append(f"it is not known whether {some_of(active)} stopped")
@@ -151,6 +162,8 @@ class TimedShutdown:
             self._note(f"continuing after an error ({failure})")
 
     def _cannot_write(self) -> bool:
+        """Return whether the CIB is out of reach: these nodes are cut off, or Pacemaker has
+        ended."""
         if policy.is_cut_off(self._run.cluster):
             return True
         if self._run.cluster.stale_pacemaker() is None:
@@ -158,6 +171,7 @@ class TimedShutdown:
         return not any(each.has_pacemaker for each in self._guests.now.answers.values())
 
     async def _end_protection(self) -> None:
+        """Revert the overrides of the stops, once Pacemaker has seen the guests end."""
         run = self._run
 
         def has_caught_up() -> bool:
@@ -172,6 +186,7 @@ class TimedShutdown:
             await run.during_copy(lambda _: (), Stage.CLEARING, taken_back=list_spent_records)
 
     async def _stop_storage(self) -> None:
+        """Disable the services once no guest runs, and wait until they have stopped."""
         run = self._run
         write = partial(
             edits.stop_services, owner=run.life.owner, until=self._until, starts_by_itself=True
@@ -192,7 +207,7 @@ class TimedShutdown:
         run = self._run
         empty = policy.list_empty_nodes(self._guests.now)
         await self._clock.wait(lambda: self._units.keys() >= {*empty}, self._clock.times.force_s)
-        found = [self._describe_node(node) for node in empty if node in self._units]
+        found = [self._make_node_mark(node) for node in empty if node in self._units]
 
         def write(cluster: Cluster) -> list[Command]:
             owner = run.life.owner
@@ -208,7 +223,8 @@ class TimedShutdown:
             marks = [each for each in run.cluster.shutdown.nodes if each.node in empty]
             await nodes.try_round(run, nodes.plan_disabling(run.cluster, marks))
 
-    def _describe_node(self, node: str) -> NodeMark:
+    def _make_node_mark(self, node: str) -> NodeMark:
+        """Return the node's mark, with its cluster services and its guests without a resource."""
         vms, homes = self._guests.now.vms, self._guests.homes
         guests = sorted(name for name in homes.keys() - vms.keys() if homes[name] == node)
         if any(vm.domain is None and vm.id not in homes for vm in vms.values()):
@@ -218,12 +234,13 @@ class TimedShutdown:
     # Pacemaker and the nodes
 
     async def _stop_pacemaker(self) -> bool:
-        """Return whether Pacemaker has stopped on all nodes that answer."""
+        """Stop Pacemaker and then corosync, unless a guest still runs. Return whether Pacemaker has
+        stopped on all nodes that answer."""
         now = self._guests.now
         answering = sorted({*now.answers, *policy.list_empty_nodes(now)})
         if self._outcome.still_running or not answering:
             return False  # Pacemaker would take the storage with it.
-        marks = [*map(self._describe_node, answering)]
+        marks = [*map(self._make_node_mark, answering)]
         pacemaker, corosync = nodes.plan_stop(self._run.cluster, marks)
         if late := await self._send_all(pacemaker):
             self._outcome.steps.append(f"Pacemaker did not stop on {all_of(late)}")
@@ -234,10 +251,11 @@ class TimedShutdown:
         self._outcome.steps.append(result)
         # The Pacemaker of a silent node needs quorum to stop its resources.
         if not self._outcome.doubtful_nodes:
-            await self._before_power_off(self._stop_corosync(corosync))
+            await self._attempt_before_power_off(self._stop_corosync(corosync))
         return True
 
     async def _stop_corosync(self, stops: Sequence[Command]) -> None:
+        """Stop corosync, but only if all these nodes say that they have no DLM lockspace."""
         answers = await self._run.backend.examine({each.node or "": (DLM,) for each in stops})
         lockspaces = (each.outputs.get(DLM.name, NO_ANSWER) for each in answers.values())
         # DLM fences a node that leaves corosync with a lockspace.
@@ -249,25 +267,43 @@ class TimedShutdown:
 
         async def send(command: Command) -> None:
             failure = await attempt(nodes.send_rounds(self._run, [[command]]))
-            if failure and await boot_id(self._run.backend, command.node or ""):
+            if failure and await read_boot_id(self._run.backend, command.node or ""):
                 self._note(f"continuing after an error ({failure})")
                 raise WorkflowFailed(failure)
             if failure:  # Another run has probably powered it off, so this one goes on.
                 self._fallen_silent.add(command.node or "")
 
-        failures = await asyncio.gather(*(self._before_power_off(send(each)) for each in due))
+        failures = await asyncio.gather(
+            *(self._attempt_before_power_off(send(each)) for each in due)
+        )
         return [each.node or "" for each, failure in zip(due, failures, strict=True) if failure]
 
-    async def _before_power_off(self, step: Awaitable[None]) -> str | None:
+    async def _attempt_before_power_off(self, step: Awaitable[None]) -> str | None:
+        """Run a step until it is time to power off, and return what went wrong."""
         return await attempt(step, self._clock.left_s(self._clock.times.power_off_s))
 
     async def _power_off(self, *, has_pacemaker: bool) -> bool:
         """Power off all nodes that have ever answered. Return whether each has accepted that."""
-        words, clock = self._options.command, self._clock
-        if has_pacemaker and words == POWER_OFF and not clock.left_s(clock.times.give_up_storage_s):
-            words = (*words, "--force")  # systemd would wait for Pacemaker, up to half an hour.
-        sights = self._guests.now.sights
+        sights, outcome = self._guests.now.sights, self._outcome
         names = [name for name in sights if sights[name] or name in self._boot_ids]
+        words = self._options.command
+        is_late = not self._clock.left_s(self._clock.times.give_up_storage_s)
+        if has_pacemaker and words == POWER_OFF and is_late:
+            words = (*words, "--force")  # systemd would wait for Pacemaker, up to half an hour.
+
+        failures = await self._power_off_in_order(names, words)
+        if off := sorted(set(names).difference(failures, outcome.silent_nodes)):
+            verb = "are" if len(off) > 1 else "is"
+            outcome.steps.append(f"{all_of(off)} {verb} powering off")
+        for name, why in failures.items():
+            outcome.steps.append(f"{name} may still be on ({why})")
+        return bool(names) and not failures
+
+    async def _power_off_in_order(
+        self, names: Sequence[str], words: Sequence[str]
+    ) -> dict[str, str]:
+        """Power off these nodes, and those that vmferry needs last. Return the failures by node."""
+        clock = self._clock
         by_id = {found: name for name, found in self._boot_ids.items() if found}
         own = by_id.get(self._run.backend.own_boot_id() or "")
         entry = by_id.get(self._entry_boot_id or "")
@@ -281,19 +317,18 @@ class TimedShutdown:
             steps = (attempt(self._power_off_node(name, words), share_s) for name in group)
             results = zip(group, await asyncio.gather(*steps), strict=True)
             failures |= {name: why for name, why in results if why}
-        if off := sorted({*names} - failures.keys() - {*self._outcome.silent_nodes}):
-            self._outcome.steps.append(f"{all_of(off)} {'are' if off[1:] else 'is'} powering off")
-        self._outcome.steps += (f"{name} may still be on ({why})" for name, why in failures.items())
-        return bool(names) and not failures
+        return failures
 
     async def _power_off_node(self, node: str, words: Sequence[str]) -> None:
+        """Tell a node to power off. Raises `WorkflowFailed` if it refuses again and again."""
         run = self._run
         for _ in range(_POWER_OFF_ATTEMPTS):
             failure = await attempt(run.on_node(power_off_node(node, words), Stage.CHANGING))
             # The connection may end with the node, or another run was faster.
-            if failure is None or await boot_id(run.backend, node) is None:
+            if failure is None or await read_boot_id(run.backend, node) is None:
                 return
         raise WorkflowFailed(failure or "")
 
     def _note(self, text: str) -> None:
+        """Report something that the operator has to see."""
         self._run.say(Stage.CHANGING, text, is_note=True)

@@ -25,6 +25,8 @@ _ACTIONS_PER_CPU = 2
 
 
 class Duration(Struct, frozen=True):
+    """The longest time that each part of a shutdown may take."""
+
     guests_s: float = 0.0
     last_turn_s: float = 0.0
     """When the last guest is asked to shut down."""
@@ -33,6 +35,7 @@ class Duration(Struct, frozen=True):
     """Until the running migrations have timed out."""
 
     def total_s(self, depth: Depth) -> float:
+        """Return the longest time of a shutdown that goes this far."""
         storage_s = self.storage_s if depth >= Depth.STORAGE else 0.0
         return self.migrations_s + self.guests_s + storage_s + _ALLOWANCES_S.get(depth, 0.0)
 
@@ -75,6 +78,7 @@ def estimate_duration(
 
 
 def _latest(moments_s: Iterable[float]) -> float:
+    """Return the latest of these moments, or 0 if there is none."""
     return max(moments_s, default=0.0)
 
 
@@ -90,6 +94,7 @@ class _StopRules:
         self._timeouts_s = {e.id: timeout_s(e.operation("stop")) for e in config.primitives()}
 
     def limit_s(self, name: str) -> float:
+        """Return how long the stop of this resource may take."""
         vm = self._cluster.vm(name)
         if vm is not None and vm.shutdown_limit_s == 0:
             return 0.0  # With force_stop, the agent does not wait.

@@ -14,6 +14,7 @@ _CLOCK_STEP_S = 1.0
 
 
 def can_resume(vm: VM) -> bool:
+    """Return whether the guest is paused, and can safely be resumed for its shutdown."""
     if vm.found_on or len(vm.nodes) > 1:
         return False  # Another instance may be writing to its disks.
     return stays_paused(vm) and vm.pause_reason not in _BEYOND_RESUMING

@@ -9,9 +9,10 @@ from pathlib import PurePosixPath
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.power.state import list_hosts
 from backends.audit.boot import ENABLED, read_cluster_units
 from backends.backend import Backend
-from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.cluster import LOST, Cluster
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.shutdown import NodeMark
 from backends.model.text import all_of, some_of
@@ -47,64 +48,116 @@ class Survey(Struct, frozen=True):
 
 
 async def survey_nodes(backend: Backend) -> Survey:
-    # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor import probes
-    from backends.doctor.checks.storage.sanlock import STATUS
-    from backends.doctor.replicas import find_services, parse_daemons
-
-    asked = (DOMAINS, PROCESSES, probes.PROCESSES, STATUS, DLM, ENABLED)
-
-    def is_complete(facts: Facts) -> bool:
-        results = (facts.outputs.get(each.name, NO_ANSWER) for each in asked[2:])
-        return list_guests(facts) is not None and all(each.answered for each in results)
-
-    names = [node.name for node in backend.cluster.nodes if node.kind is not NodeKind.GUEST]
-    answers = dict(await backend.examine(dict.fromkeys(names, asked)))
-    absent = tuple(name for name in names if _is_absent(backend.cluster, answers[name]))
-    late = [name for name in names if name not in absent and not is_complete(answers[name])]
-    answers |= await backend.examine(dict.fromkeys(late, asked))
+    """Ask all nodes about their guests, lockspaces, storage daemons and cluster services."""
+    answers, absent = await _ask_nodes(backend)
     mounts = await run_in_thread(list_mounts_without_sanlock, await backend.configuration())
-    vms = {vm.domain or vm.id: vm.id for vm in backend.cluster.vms}
-    nodes, others, leases, lockspaces, unlisted = [], [], [], [], []
-    guests: dict[str, str] = {}
-    servers: dict[str, dict[str, None]] = {}
-    for node, facts in answers.items():
-        if node in absent:
-            continue
-        nodes.append(NodeMark(node, read_cluster_units(facts.outputs)))
-        if not is_complete(facts):
-            others.append(_describe_silence(facts))
-            continue
-        for name in sorted(list_guests(facts) or ()):
-            if name in vms:
-                guests[vms[name]] = node
-            else:
-                text = f"{name} runs on {node} without a resource"
-                others.append(Obstacle(Kind.GUEST_WITHOUT_RESOURCE, text, (name,), (node,)))
-        leases += [*_judge_leases(node, facts.outputs[STATUS.name].stdout, mounts)]
-        if spaces := facts.outputs[DLM.name].lines:
-            text = f"{node} still uses DLM for {some_of(spaces)}"
-            lockspaces.append(Obstacle(Kind.DLM, text, nodes=(node,)))
-        daemons = parse_daemons(facts.outputs[probes.PROCESSES.name])
-        if not daemons:
-            text = f"it is not known whether {node} serves storage, since `ps` fails"
-            unlisted.append(Obstacle(Kind.STORAGE_SERVER, text, nodes=(node,)))
-        if mounts and "sanlock" in daemons and not facts.outputs[STATUS.name].ok:
-            text = f"sanlock does not list its lockspaces, so an unmount could reset {node}"
-            leases.append(Obstacle(Kind.SANLOCK, text, nodes=(node,)))
-        for kind, _, _ in find_services(daemons):
-            if kind.name not in _STOPPED_BY_SYSTEMD:
-                servers.setdefault(kind.name, {})[node] = None
+    present = {node: facts for node, facts in answers.items() if node not in absent}
+    complete = {node: facts for node, facts in present.items() if _is_complete(facts)}
+    guests, other_guests = _sort_guests(backend.cluster, present)
+    marks = [NodeMark(node, read_cluster_units(facts.outputs)) for node, facts in present.items()]
     return Survey(
-        nodes=tuple(nodes),
+        nodes=tuple(marks),
         absent=absent,
         guests=guests,
-        other_guests=tuple(others),
-        leases=tuple(leases),
-        servers=(*(_describe_server(name, tuple(on)) for name, on in servers.items()), *unlisted),
-        lockspaces=tuple(lockspaces),
+        other_guests=tuple(other_guests),
+        leases=tuple(_find_sanlock_obstacles(complete, mounts)),
+        servers=tuple(_find_storage_servers(complete)),
+        lockspaces=tuple(_find_dlm_obstacles(complete)),
         updating=tuple(node for node, facts in answers.items() if _is_updating(facts)),
     )
+
+
+async def _ask_nodes(backend: Backend) -> tuple[dict[str, Facts], tuple[str, ...]]:
+    """Return the answers by node, and the absent nodes. An incomplete answer gets a second try."""
+    asked = (DOMAINS, PROCESSES, *_list_service_probes())
+    names = [node.name for node in list_hosts(backend.cluster)]
+    answers = dict(await backend.examine(dict.fromkeys(names, asked)))
+    absent = tuple(name for name in names if _is_absent(backend.cluster, answers[name]))
+    late = [name for name in names if name not in absent and not _is_complete(answers[name])]
+    answers |= await backend.examine(dict.fromkeys(late, asked))
+    return answers, absent
+
+
+def _list_service_probes() -> tuple[Probe, ...]:
+    """Return the probes for storage daemons, lockspaces and the cluster's systemd units."""
+    # This module imports the doctor only in functions, so that the board appears before it loads.
+    from backends.doctor import probes
+    from backends.doctor.checks.storage.sanlock import STATUS
+
+    return probes.PROCESSES, STATUS, DLM, ENABLED
+
+
+def _is_complete(facts: Facts) -> bool:
+    """Return whether a node has told which guests it runs, and has answered all other probes."""
+    if list_guests(facts) is None:
+        return False
+    return all(facts.outputs.get(each.name, NO_ANSWER).answered for each in _list_service_probes())
+
+
+def _sort_guests(
+    cluster: Cluster, answers: Mapping[str, Facts]
+) -> tuple[dict[str, str], list[Obstacle]]:
+    """Return the node of each guest with a resource, and an obstacle for each guest without one
+    and for each incomplete answer."""
+    vm_by_domain = {vm.domain or vm.id: vm.id for vm in cluster.vms}
+    guests, obstacles = {}, []
+    for node, facts in answers.items():
+        if not _is_complete(facts):
+            obstacles.append(_describe_silence(facts))
+            continue
+        for domain in sorted(list_guests(facts) or ()):
+            if domain in vm_by_domain:
+                guests[vm_by_domain[domain]] = node
+            else:
+                text = f"{domain} runs on {node} without a resource"
+                obstacles.append(Obstacle(Kind.GUEST_WITHOUT_RESOURCE, text, (domain,), (node,)))
+    return guests, obstacles
+
+
+def _find_sanlock_obstacles(
+    answers: Mapping[str, Facts], mounts: Mapping[str, str]
+) -> Iterator[Obstacle]:
+    """Yield an obstacle wherever sanlock has, or may have, a lockspace on one of these mounts."""
+    from backends.doctor import probes
+    from backends.doctor.checks.storage.sanlock import STATUS
+    from backends.doctor.replicas import parse_daemons
+
+    for node, facts in answers.items():
+        status = facts.outputs[STATUS.name]
+        yield from _judge_leases(node, status.stdout, mounts)
+        runs_sanlock = "sanlock" in parse_daemons(facts.outputs[probes.PROCESSES.name])
+        if mounts and runs_sanlock and not status.ok:
+            text = f"sanlock does not list its lockspaces, so an unmount could reset {node}"
+            yield Obstacle(Kind.SANLOCK, text, nodes=(node,))
+
+
+def _find_dlm_obstacles(answers: Mapping[str, Facts]) -> Iterator[Obstacle]:
+    """Yield an obstacle for each node that has a DLM lockspace."""
+    for node, facts in answers.items():
+        if spaces := facts.outputs[DLM.name].lines:
+            yield Obstacle(Kind.DLM, f"{node} still uses DLM for {some_of(spaces)}", nodes=(node,))
+
+
+def _find_storage_servers(answers: Mapping[str, Facts]) -> Iterator[Obstacle]:
+    """Yield an obstacle for each storage on the nodes that needs a shutdown of its own, and for
+    each node whose daemons are not known."""
+    from backends.doctor import probes
+    from backends.doctor.replicas import find_services, parse_daemons
+
+    nodes_by_storage: dict[str, list[str]] = {}
+    unknown = []
+    for node, facts in answers.items():
+        daemons = parse_daemons(facts.outputs[probes.PROCESSES.name])
+        if not daemons:
+            unknown.append(node)
+        for kind, _, _ in find_services(daemons):
+            if kind.name not in _STOPPED_BY_SYSTEMD:
+                nodes_by_storage.setdefault(kind.name, []).append(node)
+    for storage, nodes in nodes_by_storage.items():
+        yield _describe_server(storage, tuple(dict.fromkeys(nodes)))
+    for node in unknown:
+        text = f"it is not known whether {node} serves storage, since `ps` fails"
+        yield Obstacle(Kind.STORAGE_SERVER, text, nodes=(node,))
 
 
 async def list_still_updating(backend: Backend, nodes: Sequence[str]) -> list[str]:
@@ -118,10 +171,12 @@ async def list_still_updating(backend: Backend, nodes: Sequence[str]) -> list[st
 
 
 def _is_updating(facts: Facts) -> bool:
+    """Return whether the update of a rolling reboot is among the node's processes."""
     return any(map(is_update_process, facts.outputs.get(PROCESSES.name, NO_ANSWER).lines))
 
 
 def _describe_silence(facts: Facts) -> Obstacle:
+    """Return the obstacle for a node that has not told what runs on it."""
     if facts.denied:
         kind = Kind.NO_LOGIN
     elif facts.error:
@@ -133,11 +188,14 @@ def _describe_silence(facts: Facts) -> Obstacle:
 
 
 def _describe_server(storage: str, nodes: tuple[str, ...]) -> Obstacle:
+    """Return the obstacle for storage, such as Ceph, that these nodes serve."""
     why = "its shutdown needs steps that vmferry does not know"
     return Obstacle(Kind.STORAGE_SERVER, f"{storage} runs on {all_of(nodes)}, and {why}", (), nodes)
 
 
 def _is_absent(cluster: Cluster, facts: Facts) -> bool:
+    """Return whether an unreachable node can be left out: it has left the cluster cleanly, or
+    Pacemaker answers nowhere."""
     node = cluster.node(facts.node)
     has_left = node is None or (node.state in LOST and not node.unclean)
     is_unreachable = facts.error is not None and not facts.denied
@@ -158,6 +216,7 @@ def list_mounts_without_sanlock(cib: bytes) -> dict[str, str]:
 
 
 def _judge_leases(node: str, status: str, mounts: Mapping[str, str]) -> Iterator[Obstacle]:
+    """Yield an obstacle for each mount on which sanlock's `status` shows a lockspace."""
     paths = [*map(PurePosixPath, _LOCKSPACE.findall(status))]
     for name, directory in mounts.items():
         if any(path.is_relative_to(directory) for path in paths):

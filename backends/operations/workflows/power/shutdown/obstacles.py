@@ -75,6 +75,8 @@ class Kind(StrEnum):
 
 
 class Obstacle(Struct, frozen=True):
+    """Something that is in the way of a shutdown."""
+
     kind: Kind
     text: str
     names: tuple[str, ...] = ()
@@ -111,4 +113,5 @@ _ENDS = {
 
 
 def find_early_end(obstacles: Iterable[Obstacle]) -> EarlyEnd | None:
+    """Return the first point at which one of these obstacles ends the shutdown, if any does."""
     return min((each.end for each in obstacles if each.handling is None), default=None)

@@ -21,6 +21,7 @@ class Depth(IntEnum):
 class ShutdownOptions(Struct, frozen=True):
     depth: Depth = Depth.STORAGE
     command: tuple[str, ...] = POWER_OFF
+    """The command that powers a node off."""
     is_storage_prepared: bool = False
     """Whether the operator has prepared the storage that the nodes serve, such as Ceph."""
     within_s: float | None = None

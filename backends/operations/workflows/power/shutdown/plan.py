@@ -25,6 +25,8 @@ from backends.operations.workflows.power.shutdown.preconditions import list_acti
 
 
 class ShutdownPlan(Struct, frozen=True):
+    """What a shutdown will send, what is in its way, and how long it may take."""
+
     options: ShutdownOptions
     serves_storage: bool
     """Whether the nodes serve storage that the operator has to prepare."""
@@ -37,10 +39,12 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def unhandled(self) -> list[Obstacle]:
+        """The obstacles that the shutdown cannot get past."""
         return [each for each in self.obstacles if each.handling is None]
 
     @property
     def early_end(self) -> EarlyEnd | None:
+        """Where an obstacle will end the shutdown. One with a deadline never ends early."""
         return find_early_end(self.obstacles) if self.options.within_s is None else None
 
     @property
@@ -62,6 +66,7 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def longest_s(self) -> float | None:
+        """How long the shutdown takes at most, if that is known."""
         if self.duration is None:
             return None
         if self.options.within_s is not None:
@@ -70,14 +75,17 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def disables_pacemaker(self) -> bool:
-        """Without quorum, the mark by which a start enables it again may be lost."""
+        """Whether it may disable Pacemaker at boot. Without quorum, the mark by which a start
+        enables it again may be lost."""
         return self.can_write and all(each.kind is not Kind.NO_QUORUM for each in self.obstacles)
 
     def list_names(self, kind: Kind) -> list[str]:
+        """Return the resources or domains that the obstacles of this kind are about."""
         return [name for each in self.obstacles if each.kind is kind for name in each.names]
 
 
 def describe_unhandled(plan: ShutdownPlan) -> Iterator[Remark]:
+    """Return a remark for each obstacle that stays. The first says where the shutdown will end."""
     end = plan.early_end
     texts = [each.text for each in sorted(plan.unhandled, key=lambda each: each.end)]
     if end is not None:
@@ -106,6 +114,7 @@ def describe_steps(
 
 
 def describe_time(plan: ShutdownPlan) -> Iterator[str]:
+    """Yield the sentence on how long the shutdown may take, if that is known."""
     duration, within_s = plan.duration, plan.options.within_s
     if duration is None or not plan.longest_s:
         return
@@ -122,6 +131,8 @@ def describe_time(plan: ShutdownPlan) -> Iterator[str]:
 
 
 def list_warnings(cluster: Cluster, plan: ShutdownPlan, stopped: Sequence[str]) -> Iterator[str]:
+    """Warn of the obstacles that are handled, and of guests that get little time or lose their
+    order."""
     for each in plan.obstacles:
         if each.handling is not None:
             yield f"{each}; {each.handling}"

@@ -1,4 +1,4 @@
-"""What the plan and the run of a shutdown both ask of the cluster. Pure."""
+"""Tell whether a shutdown may begin, and what is still active. For plan and run alike. Pure."""
 
 from __future__ import annotations
 
@@ -16,10 +16,12 @@ from backends.operations.workflows.power.shutdown.options import Depth, Shutdown
 
 
 def list_servers(survey: Survey, options: ShutdownOptions) -> Sequence[Obstacle]:
+    """Return the obstacles for storage that the nodes serve, unless the operator has prepared
+    it."""
     return () if options.is_storage_prepared else survey.servers
 
 
-def why_not_now(cluster: Cluster, depth: Depth, *, has_writes: bool) -> Obstacle | None:
+def why_cannot_begin(cluster: Cluster, depth: Depth, *, has_writes: bool) -> Obstacle | None:
     """Return what keeps the shutdown from beginning."""
     if why := cluster.shutdown.why_unreadable:
         return Obstacle(Kind.UNREADABLE_MARKS, why)
@@ -50,11 +52,13 @@ def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
 
 
 def list_active_vms(cluster: Cluster) -> list[str]:
+    """Return the VMs that are active on a node, or that Pacemaker is working on."""
     return [vm.id for vm in cluster.vms if vm.nodes or vm.id in cluster.busy_resources]
 
 
 def list_active_services(cluster: Cluster) -> list[str]:
-    return [each.id for each in edits.list_services(cluster) if each.roles or each.pending]
+    """Return the services that run or have a pending operation."""
+    return [each.id for each in edits.list_services_to_stop(cluster) if each.roles or each.pending]
 
 
 def describe_active(cluster: Cluster, names: Iterable[str]) -> Iterator[Obstacle]:
@@ -73,6 +77,7 @@ def describe_active(cluster: Cluster, names: Iterable[str]) -> Iterator[Obstacle
 
 
 def why_service_stays(service: Resource) -> str | None:
+    """Return why Pacemaker cannot stop this active service; `None` if it can."""
     if not service.roles:
         return None
     if not service.managed:
@@ -81,4 +86,5 @@ def why_service_stays(service: Resource) -> str | None:
 
 
 def describe_update(node: str) -> Obstacle:
+    """Return the obstacle for a node on which an update still runs."""
     return Obstacle(Kind.UPDATE, f"an update is still running on {node}", nodes=(node,))

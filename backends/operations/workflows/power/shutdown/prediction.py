@@ -39,7 +39,7 @@ _BEYOND_HELP = (Kind.NO_LOGIN, Kind.SILENT_NODE, Kind.NOT_PERMITTED, Kind.TOO_LI
 def list_obstacles(cluster: Cluster, survey: Survey, options: ShutdownOptions) -> list[Obstacle]:
     """Return the obstacles that can be told without the scheduler."""
     vms = [vm.id for vm in cluster.vms if edits.why_unstoppable(cluster, vm)]
-    services = [each for each in edits.list_services(cluster) if each.roles]
+    services = [each for each in edits.list_services_to_stop(cluster) if each.roles]
     staying = [*vms, *(each.id for each in services if preconditions.why_service_stays(each))]
     may_release_dlm = any(each.agent.endswith(_DLM_AGENTS) for each in services)
     found = (
@@ -84,14 +84,16 @@ def list_blocked(
     blocked = {e.primitive for e in actions if e.kind is ActionKind.STOP and e.is_blocked} - named
     vms = set(filter(cluster.vm, blocked))
     why = "it waits for something that does not stop"
-    return [
-        Obstacle(kind, f"{some_of(names)} cannot be stopped ({why})", tuple(names))
-        for kind, names in zip(kinds, (sorted(vms), sorted(blocked - vms)), strict=True)
-        if names
-    ]
+    obstacles = []
+    for kind, names in ((Kind.UNSTOPPABLE_VM, vms), (Kind.UNSTOPPABLE_RESOURCE, blocked - vms)):
+        if names:
+            text = f"{some_of(sorted(names))} cannot be stopped ({why})"
+            obstacles.append(Obstacle(kind, text, tuple(sorted(names))))
+    return obstacles
 
 
 def judge_time(duration: Duration, within_s: float | None) -> Iterator[Obstacle]:
+    """Yield an obstacle if the deadline leaves the guests less time than they may need."""
     if within_s is not None and not duration.fits(within_s):
         yield Obstacle(
             Kind.TOO_LITTLE_TIME,

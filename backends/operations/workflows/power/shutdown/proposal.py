@@ -70,11 +70,13 @@ def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
 
 
 def add_obstacles(plan: ShutdownPlan, obstacles: Iterable[Obstacle]) -> ShutdownPlan:
+    """Return the plan with these obstacles too, and with what its deadline does about them."""
     added = prediction.apply_deadline(obstacles, plan.options)
     return replace(plan, obstacles=(*plan.obstacles, *added))
 
 
 async def _propose(context: Context, options: ShutdownOptions) -> ShutdownProposal:
+    """Survey the nodes, plan each step of the shutdown, and return the proposal."""
     backend = context.backend
     survey = await survey_nodes(backend)
     cluster = backend.cluster
@@ -114,6 +116,7 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
 
 
 async def _complete(draft: ShutdownProposal) -> ShutdownProposal:
+    """Run the common checks on the draft. With a deadline, a refusal becomes a warning."""
     proposal = await complete(draft)
     if proposal.refusal is None:
         return proposal if draft.plan.options.within_s is None else _waive_consent(proposal)
@@ -143,6 +146,7 @@ def _waive_consent(proposal: ShutdownProposal) -> ShutdownProposal:
 
 
 def list_losses(proposal: ShutdownProposal) -> list[Obstacle]:
+    """Return an obstacle for each loss of a guest's state that the proposal has found."""
     return [
         Obstacle(Kind.STATE_LOSS, each.summary, (each.guest,)) for each in proposal.stakes.losses
     ]
@@ -157,7 +161,9 @@ async def _plan_stops(
     writes = edits.stop_vms(cluster, owner, until=until, starts_by_itself=by_itself)
     if depth >= Depth.STORAGE:
         writes += edits.stop_services(cluster, owner, until=until, starts_by_itself=by_itself)
-    if obstacle := preconditions.why_not_now(cluster, plan.options.depth, has_writes=bool(writes)):
+    if obstacle := preconditions.why_cannot_begin(
+        cluster, plan.options.depth, has_writes=bool(writes)
+    ):
         plan = add_obstacles(plan, [obstacle])
         if (
             plan.early_end is EarlyEnd.REFUSED
@@ -178,6 +184,7 @@ async def _plan_stops(
 def _list_stopped(
     cluster: Cluster, survey: Survey, plan: ShutdownPlan, actions: Sequence[Action]
 ) -> tuple[str, ...]:
+    """Return the VMs whose guests the shutdown will stop."""
     names = [vm.id for vm in edits.list_due_vms(cluster) if vm.node]
     names += stopped_guests(cluster, actions)
     if plan.options.within_s is not None:
@@ -188,6 +195,7 @@ def _list_stopped(
 def _list_rows(
     cluster: Cluster, survey: Survey, plan: ShutdownPlan, stopped: Sequence[str]
 ) -> Iterable[Row]:
+    """Yield the overview's row for each VM that stops."""
     blocked = plan.list_names(Kind.UNSTOPPABLE_VM) if plan.early_end else []
     for vm in filter(None, map(cluster.vm, stopped)):
         why = "only once its stop is no longer blocked" if vm.id in blocked else ""
@@ -197,12 +205,15 @@ def _list_rows(
 async def _add_duration(
     backend: Backend, plan: ShutdownPlan, stopped: Sequence[str]
 ) -> ShutdownPlan:
+    """Return the plan with its longest duration, and an obstacle if its deadline is too short."""
     cluster, within_s = backend.cluster, plan.options.within_s
     guests = {vm.id: vm.nodes for vm in cluster.vms if vm.id in stopped}
     guests |= {vm.id: vm.nodes for vm in cluster.vms if vm.nodes and vm.is_disabled}
     if within_s is not None:
         guests |= dict.fromkeys(plan.list_names(Kind.GUEST_WITHOUT_RESOURCE), ())
-    services = {each.id: dict(each.roles) for each in edits.list_services(cluster) if each.roles}
+    services = {
+        each.id: dict(each.roles) for each in edits.list_services_to_stop(cluster) if each.roles
+    }
     cib = await backend.configuration()
     duration = await run_in_thread(estimate_duration, cib, cluster, guests, services)
     return add_obstacles(
@@ -211,6 +222,7 @@ async def _add_duration(
 
 
 def _list_left_on(plan: ShutdownPlan, *kinds: Kind) -> set[str]:
+    """Return the nodes that stay on because of unhandled obstacles of these kinds."""
     return {node for each in plan.unhandled if each.kind in kinds for node in each.nodes}
 
 
@@ -229,6 +241,7 @@ async def _order_power_offs(
 def _plan_later_steps(
     cluster: Cluster, survey: Survey, plan: ShutdownPlan, order: Sequence[str]
 ) -> list[Command]:
+    """Return the commands that mark the nodes, stop the cluster services, and power off."""
     if plan.attempts < Depth.PACEMAKER:
         return []
     out_of_reach = _list_left_on(plan, Kind.NO_LOGIN, Kind.SILENT_NODE)
@@ -245,5 +258,6 @@ def _plan_later_steps(
 
 
 async def _run(proposal: ShutdownProposal, run: Run) -> None:
+    """Carry out a confirmed shutdown that has no deadline."""
     plan = proposal.plan
     await shut_down_carefully(plan.options, plan.commands, run.allowing(proposal.stakes.stopped))

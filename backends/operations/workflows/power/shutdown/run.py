@@ -34,8 +34,8 @@ from backends.operations.workflows.power.shutdown.preconditions import (
     list_active_services,
     list_active_vms,
     list_servers,
+    why_cannot_begin,
     why_harmful,
-    why_not_now,
 )
 
 OVERTAKEN = "another shutdown may be ahead of this one; if the nodes stay on, repeat the shutdown"
@@ -84,11 +84,12 @@ class _Shutdown:
         return bool(now.shutdown and now.stale_pacemaker())
 
     def describe_failure(self, error: VmferryError) -> str:
+        """Say how far the shutdown has got, why it has ended, and what harm was done."""
         what = with_reason(f"the shutdown has ended early, {self._progress.text}", error.text)
         return "; ".join((what, *self._list_harm()))
 
     def _list_harm(self) -> list[str]:
-        """Return what any last line has to say, however the run ends."""
+        """Return a clause for each node that was fenced, and one for the guests forced off."""
         new = list_new_fencings(self._before.fencing, self._run.cluster.fencing)
         fenced = sorted({each.node for each in new if each.status == "success"})
         harm = [f"{name} was fenced meanwhile" for name in fenced]
@@ -97,8 +98,9 @@ class _Shutdown:
         return harm
 
     async def carry_out(self) -> None:
+        """Stop guests, storage, Pacemaker and nodes, as far as the operator has asked."""
         run, depth = self._run, self._options.depth
-        if obstacle := why_not_now(run.cluster, depth, has_writes=False):
+        if obstacle := why_cannot_begin(run.cluster, depth, has_writes=False):
             raise Refused(obstacle.text)
         if run.cluster.stale_pacemaker() is None:
             await run.require_permission(self._commands)
@@ -127,6 +129,8 @@ class _Shutdown:
         run.say(Stage.DONE, f"{result}. `{START_CLUSTER}` starts the cluster again")
 
     async def _stop_resources(self, run: Run) -> Survey:
+        """Stop the guests, then the storage, and mark the nodes, as far as the operator has asked.
+        Return the last survey of the nodes."""
         owner, depth = run.life.owner, self._options.depth
         await self._stop_guests(run)
         survey = await _require_no_guests(run)
@@ -152,6 +156,7 @@ class _Shutdown:
         return survey
 
     async def _stop_guests(self, run: Run) -> None:
+        """Resume the paused guests, stop all VMs, and note which ones were forced off."""
         write = partial(edits.stop_vms, owner=run.life.owner, until=self._until)
         if plan_resume(run.cluster) or run.cluster.migrations:
             await run.wait_for_migrations()  # A guest may arrive paused.
@@ -168,6 +173,7 @@ class _Shutdown:
         self._forced = sorted(set(self._forced).union(*destroyed))
 
     async def _list_destroyed(self, node: str) -> list[str]:
+        """Return the VMs of this node that libvirt's log shows as forced off."""
         vms = {vm.domain or vm.id: vm.id for vm in self._before.vms if node in vm.nodes}
         if not vms:
             return []
@@ -193,8 +199,10 @@ class _Shutdown:
 
 
 async def _require_harmless(run: Run, write: Callable[[Cluster], edits.Write]) -> None:
+    """Raise `Refused` if the cluster cannot stop resources now, or if the write would fence a node,
+    or move or start a VM."""
     actions = await predict_side_effects(run.backend, write(run.cluster))
-    if obstacle := why_not_now(run.cluster, Depth.GUESTS, has_writes=True):
+    if obstacle := why_cannot_begin(run.cluster, Depth.GUESTS, has_writes=True):
         raise Refused(obstacle.text)
     if why := why_harmful(run.cluster, actions):
         raise Refused(why)
@@ -214,17 +222,21 @@ async def _stop(
         lambda now: is_calm(now) and not list_active(now), within_s=_IDLE_S, idle=True
     ):
         before, active = active, list_active(run.cluster)
-        if len(active) >= len(before) or all(_is_left(run.cluster, name) for name in active):
+        if len(active) >= len(before) or all(
+            _is_unstoppable_vm(run.cluster, name) for name in active
+        ):
             unclean = (f"{each.name} is unclean" for each in run.cluster.nodes if each.unclean)
             _require_none([*unclean, *describe_active(run.cluster, active)], "see `vmferry status`")
 
 
-def _is_left(cluster: Cluster, name: str) -> bool:
+def _is_unstoppable_vm(cluster: Cluster, name: str) -> bool:
+    """Return whether this is a VM that Pacemaker cannot stop."""
     vm = cluster.vm(name)
     return vm is not None and edits.why_unstoppable(cluster, vm) is not None
 
 
 async def _require_no_guests(run: Run) -> Survey:
+    """Survey the nodes, and raise `WorkflowFailed` unless it is certain that no guest runs."""
     survey = await survey_nodes(run.backend)
     known = (f"{vm} still runs on {node}" for vm, node in survey.guests.items())
     _require_none([*known, *survey.other_guests], "make sure that no guest runs there")
@@ -234,10 +246,12 @@ async def _require_no_guests(run: Run) -> Survey:
 
 
 def _require_still_stopped(cluster: Cluster) -> None:
+    """Raise `WorkflowFailed` if a VM has been enabled again."""
     if enabled := [vm.id for vm in cluster.vms if not vm.is_disabled]:
         raise WorkflowFailed(f"somebody has enabled {some_of(enabled)} meanwhile")
 
 
 def _require_none(obstacles: Sequence[Obstacle | str], fix: str) -> None:
+    """Raise `WorkflowFailed` with these obstacles, if there are any."""
     if obstacles:
         raise WorkflowFailed("; ".join(map(str, obstacles)), fix=fix)

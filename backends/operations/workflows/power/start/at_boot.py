@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping
 
 from backends.model.cluster import Cluster
 from backends.model.shutdown import START_CLUSTER
-from backends.operations.workflows.power.nodes import list_members
 from backends.operations.workflows.power.start.readiness import has_quorum
+from backends.operations.workflows.reboot.preconditions import list_members
 
 NOT_SHUT_DOWN = "the cluster is not shut down"
 
@@ -29,6 +29,7 @@ def why_needless(cluster: Cluster, own: str | None) -> str | None:
 
 
 def has_automatic_resources(cluster: Cluster) -> bool:
+    """Return whether the shutdown has marked any resource to start without an operator."""
     return any(each.stamp.starts_by_itself for each in cluster.shutdown.resources)
 
 
@@ -64,6 +65,7 @@ def may_join(cluster: Cluster, name: str, boot_ids: Mapping[str, str | None]) ->
 
 
 def _was_fenced(cluster: Cluster, name: str) -> bool:
+    """Return whether the cluster has quorum, and its fencing history names this node."""
     return has_quorum(cluster) and any(each.node == name for each in cluster.fencing)
 
 

@@ -15,8 +15,8 @@ from backends.operations.workflows.power.edits import list_disabled
 
 
 async def revert_leftovers(run: Run) -> None:
-    """Revert them while their resources are still disabled. A hold would keep its VM down, and the
-    constraint of a move would start it on another node."""
+    """Revert abandoned settings while their resources are still disabled. A hold would keep its VM
+    down, and the constraint of a move would start it on another node."""
     await run.backend.with_domains()  # It also waits until the heartbeats have been read.
     records = _list_leftovers(run.cluster)
     if not records:
@@ -30,6 +30,7 @@ async def revert_leftovers(run: Run) -> None:
 
 
 def _list_leftovers(cluster: Cluster) -> list[Record]:
+    """Return the abandoned records of the resources that the shutdown keeps stopped."""
     stopped = list_disabled(cluster).keys() - {vm.id for vm in cluster.vms if vm.nodes}
     abandoned = (each for each in cluster.records if each.is_abandoned and not each.unreadable)
     return [each for each in abandoned if each.resource in stopped]

@@ -15,7 +15,8 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.workflows.power import nodes
 from backends.operations.workflows.power.start import at_boot, readiness
-from backends.operations.workflows.reboot.boot_id import boot_ids
+from backends.operations.workflows.reboot.boot_id import read_boot_ids
+from backends.operations.workflows.reboot.preconditions import list_members
 
 FindMissing = Callable[[], Awaitable[list[str]]]
 
@@ -47,7 +48,7 @@ class NodeStart:
         get quorum, and have fenced the others."""
         run = self._run
         await self.wait_for(self._find_awaited)
-        answers = await boot_ids(run.backend, self.names)
+        answers = await read_boot_ids(run.backend, self.names)
         await self._read_newest_cib()
         silent = [name for name in self._list_outside() if answers[name] is None]
         if at_boot.are_too_few(run.cluster, silent):
@@ -63,7 +64,7 @@ class NodeStart:
         await self.wait_for(self._find_missing_members)
         if missing := readiness.find_missing_members(run.cluster, ()):
             raise WorkflowFailed(self._describe_timeout(missing), fix="see `vmferry status`")
-        members = nodes.list_members(run.cluster)  # a remote node joins with its resource
+        members = list_members(run.cluster)  # a remote node joins with its resource
         self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
         # Where Pacemaker is enabled, it has started without vmferry.
         self.names += barred
@@ -88,11 +89,13 @@ class NodeStart:
         return await nodes.wait_for(self._run, find, self._wait_s)
 
     async def require(self, find_missing: FindMissing) -> None:
+        """Wait until nothing is missing. Raises `WorkflowFailed` when the time is up."""
         if missing := await self.wait_for(find_missing):
             fix = "bring that up, or name the node or resource with --without"
             raise WorkflowFailed(self._describe_timeout(missing), fix=fix)
 
     def _describe_timeout(self, missing: Sequence[str]) -> str:
+        """Say what the start has waited for in vain, and for how long."""
         return f"timed out after {span_text(self._wait_s)} waiting for {some_of(missing)}"
 
     async def _read_newest_cib(self) -> None:
@@ -102,6 +105,7 @@ class NodeStart:
         self._require_current()
 
     def _leave_out(self, names: Sequence[str], why: str) -> None:
+        """Go on without these nodes, and report why."""
         if names:
             self.names = [name for name in self.names if name not in names]
             self.left_out += names
@@ -109,22 +113,26 @@ class NodeStart:
             self._run.say(Stage.FOLLOWING, text, is_note=True)
 
     def _list_outside(self) -> list[str]:
+        """Return the nodes that take part, and are not in the cluster yet."""
         return readiness.list_outside(self._run.cluster, self.names)
 
     async def _find_silent(self) -> list[str]:
-        answers = await boot_ids(self._run.backend, self._list_outside())
+        """Return the nodes that have yet to join, and do not answer."""
+        answers = await read_boot_ids(self._run.backend, self._list_outside())
         return [name for name, answer in answers.items() if answer is None]
 
     async def _find_awaited(self) -> list[str]:
+        """Return the silent nodes, unless another start has already gone on without them."""
         return [] if at_boot.is_past_waiting(self._run.cluster) else await self._find_silent()
 
     async def _find_missing_members(self) -> list[str]:
+        """Name what is still missing: Pacemaker on a node, quorum, or a fencing."""
         return readiness.find_missing_members(self._run.cluster, self.names)
 
 
 def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
-    """Remove the marks of nodes that have rejoined. One with guests stays until those have had
-    their turn, but no longer lets a boot start Pacemaker."""
+    """Return the commands that remove the marks of nodes that have rejoined. One with guests stays
+    until those have had their turn, but no longer lets a boot start Pacemaker."""
     due = []
     for mark in filter(None, map(cluster.shutdown.node, names)):
         if not mark.guests:
@@ -136,6 +144,7 @@ def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
 
 
 def unmark(names: Collection[str], cluster: Cluster) -> list[Command]:
+    """Return the commands that remove the shutdown's marks from these nodes."""
     return [
         node_commands.unmark_for_shutdown(name) for name in names if cluster.shutdown.node(name)
     ]

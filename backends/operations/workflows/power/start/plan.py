@@ -20,7 +20,10 @@ UP = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
 
 
 class StartOptions(Struct, frozen=True):
+    """What the operator asks of a start."""
+
     at_once: int = AT_ONCE
+    """How many VMs start together."""
     wait_s: float = WAIT_S
     """The limit of each wait: for the nodes, for Pacemaker, and for storage."""
     without: tuple[str, ...] = ()
@@ -32,8 +35,11 @@ class StartOptions(Struct, frozen=True):
 
 
 class StartPlan(Struct, frozen=True):
+    """The nodes and VMs that a start brings back."""
+
     options: StartOptions
     nodes: tuple[str, ...]
+    """The nodes that it waits for."""
     homes: Mapping[str, str]
     """The VMs that ran before the shutdown, with their nodes."""
     shutdowns: frozenset[str]
@@ -47,10 +53,12 @@ class StartPlan(Struct, frozen=True):
 
 
 def list_due(cluster: Cluster, plan: StartPlan) -> list[str]:
+    """Return the plan's VMs that the shutdown still keeps disabled."""
     return [name for name in edits.list_disabled(cluster) if name in plan.homes]
 
 
 def list_shutdowns(cluster: Cluster) -> frozenset[str]:
+    """Return the time of each shutdown that has left a mark in the CIB."""
     marks = cluster.shutdown
     return frozenset(
         {m.stamp.since for m in marks.resources} | {m.stamp.since for m in marks.nodes}
@@ -64,8 +72,18 @@ def list_domains(cluster: Cluster, names: Collection[str]) -> list[tuple[str, st
 
 
 def describe_down(names: Collection[str], cluster: Cluster) -> list[str]:
+    """Say which of these VMs are not running. Those that Pacemaker leaves alone come last."""
     down = [vm for vm in cluster.vms if vm.id in names and vm.state not in UP]
     unmanaged = [vm.id for vm in down if vm.maintenance or not vm.managed]
-    others = [vm.id for vm in down if vm.id not in unmanaged]
-    groups = ((others, ""), (unmanaged, " (unmanaged or in maintenance mode)"))
-    return [f"{some_of(v)} {'are' if v[1:] else 'is'} not running{why}" for v, why in groups if v]
+    clauses = []
+    if managed := [vm.id for vm in down if vm.id not in unmanaged]:
+        clauses.append(_say_not_running(managed))
+    if unmanaged:
+        clauses.append(f"{_say_not_running(unmanaged)} (unmanaged or in maintenance mode)")
+    return clauses
+
+
+def _say_not_running(vms: list[str]) -> str:
+    """Return `mail is not running`, or the plural of that."""
+    verb = "are" if len(vms) > 1 else "is"
+    return f"{some_of(vms)} {verb} not running"

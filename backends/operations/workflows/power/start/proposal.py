@@ -76,6 +76,7 @@ async def _predict_targets(backend: Backend, plan: StartPlan) -> dict[str, str |
 async def _propose(
     context: Context, plan: StartPlan, targets: Mapping[str, str | None], sized: tuple[VM, ...]
 ) -> Proposal[StartPlan]:
+    """Return the proposal for this plan, with its commands. Its `misfits` stay stopped."""
     cluster, options = context.backend.cluster, plan.options
     needs = await run_in_thread(readiness.read_needs, await context.backend.configuration())
     left = {row.vm for row in plan.misfits}
@@ -117,6 +118,7 @@ async def _propose(
 
 
 def _why_refused(cluster: Cluster, options: StartOptions) -> str | None:
+    """Return why the start cannot begin; `None` if it can."""
     if not cluster.shutdown:
         return at_boot.NOT_SHUT_DOWN
     if cluster.maintenance and not cluster.stale_pacemaker() and not options.is_at_boot:
@@ -127,6 +129,7 @@ def _why_refused(cluster: Cluster, options: StartOptions) -> str | None:
 def _list_rows(
     cluster: Cluster, plan: StartPlan, targets: Mapping[str, str | None]
 ) -> Iterator[Row]:
+    """Yield a row for each VM that starts, and for each that stays stopped."""
     disabled, misfits = edits.list_disabled(cluster), {row.vm: row for row in plan.misfits}
     on_purpose = edits.list_stopped_on_purpose(cluster)
     for vm in cluster.vms:
@@ -141,6 +144,7 @@ def _list_rows(
 
 
 def _explain_displacement(plan: StartPlan, home: str, target: str | None) -> str:
+    """Say why a VM does not start on its earlier node. The text is empty if it does."""
     if target == home:
         return ""
     state = "is not waited for" if home in plan.options.without else "cannot run VMs now"
@@ -149,6 +153,7 @@ def _explain_displacement(plan: StartPlan, home: str, target: str | None) -> str
 
 
 def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
+    """Yield the plan's sentences: one about the shutdown, and one for each step that is left."""
     yield str(cluster.shutdown)
     if outside := readiness.list_outside(cluster, plan.nodes):
         yield f"vmferry waits for {all_of(outside)}, and then starts Pacemaker there"
@@ -166,6 +171,8 @@ def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
 
 
 def _list_warnings(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
+    """Warn of the nodes that are not waited for, and of VMs that may start though they were
+    down."""
     for name in readiness.list_outside(cluster, plan.options.without):
         is_unseen = cluster.stale_pacemaker() or not cluster.quorum
         fencing = f"Pacemaker will fence {name} if it is missing, and " if is_unseen else ""

@@ -9,7 +9,7 @@ from backends.model.resources import Resource
 from backends.model.shutdown import ResourceMark
 from backends.model.text import some_of
 from backends.operations.workflows.power.edits import is_cloned, list_homes, list_stopped_on_purpose
-from backends.operations.workflows.power.nodes import list_members
+from backends.operations.workflows.reboot.preconditions import list_members
 from backends.operations.workflows.reboot.rejoin import has_libvirt, list_promoted
 from backends.pacemaker.cib.dependencies import Dependencies
 from backends.pacemaker.cib.shared import read_shared
@@ -20,6 +20,7 @@ that has to be promoted."""
 
 
 def read_needs(cib: bytes) -> Needs:
+    """Return what each resource depends on, by the CIB's orders and colocations."""
     found = read_shared(cib).dependencies
     names = {*found.orders, *found.colocations}
     both = {n: {**found.orders.get(n, {}), **found.colocations.get(n, {})} for n in names}
@@ -65,6 +66,7 @@ def has_quorum(cluster: Cluster) -> bool:
 
 
 def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:
+    """Name what the start still waits for: Pacemaker on these nodes, quorum, or a fencing."""
     if outside := list_outside(cluster, {*names} & {*list_members(cluster)}):
         return [f"Pacemaker on {some_of(outside)}"]
     if not has_quorum(cluster):
@@ -99,26 +101,42 @@ def find_missing_services(
     """Yield what ran before the shutdown, and does not run yet."""
     hosts = {node.name for node in cluster.nodes if node.can_host and node.name not in without}
     promotions = [name for name, _ in list_promoted(cluster)]
-    for mark, each in _list_awaited(cluster, needs, without):
-        wanted, active = hosts.intersection(mark.nodes), dict(each.roles)
-        if len(active) < len(wanted) and is_cloned(cluster, each):
-            yield from (f"{each.id} on {node}" for node in sorted(wanted - {*active}))
-        elif wanted and (not active or each.failed or each.id in cluster.busy_resources):
-            yield each.id
-        elif promotions.count(each.id) < len(hosts.intersection(mark.promoted)):
-            yield f"the promotion of {each.id}"
+    for mark, service in _list_awaited(cluster, needs, without):
+        if missing := _list_missing_instances(cluster, service, hosts.intersection(mark.nodes)):
+            yield from missing
+        elif promotions.count(service.id) < len(hosts.intersection(mark.promoted)):
+            yield f"the promotion of {service.id}"
     homes = hosts.intersection(list_homes(cluster).values())
-    yield from (
-        f"libvirt on {n.name}" for n in cluster.nodes if n.name in homes and not has_libvirt(n)
-    )
+    for node in cluster.nodes:
+        if node.name in homes and not has_libvirt(node):
+            yield f"libvirt on {node.name}"
+
+
+def _list_missing_instances(cluster: Cluster, service: Resource, nodes: set[str]) -> list[str]:
+    """Name what has yet to start of a service that ran on these nodes. Other nodes will do."""
+    if not nodes:
+        return []
+    active = {node for node, _ in service.roles}
+    if len(active) < len(nodes) and is_cloned(cluster, service):
+        return [f"{service.id} on {node}" for node in sorted(nodes - active)]
+    if not active or service.failed or service.id in cluster.busy_resources:
+        return [service.id]
+    return []
 
 
 def can_be_examined(cluster: Cluster, needs: Needs, vm: str, home: str) -> bool:
     """Return whether the VM's disks should be usable on its node by now. They need not be if
     Pacemaker has yet to start or promote a resource there."""
-    node, promoted = cluster.node(home), list_promoted(cluster)
-    return (node is not None and node.can_host) and all(
-        (name, home) in promoted if is_promoted else home in dict(service.roles)
-        for name, is_promoted in needs.get(vm, {}).items()
-        if (service := cluster.resource(name)) is not None
-    )
+    node = cluster.node(home)
+    if node is None or not node.can_host:
+        return False
+    promoted = list_promoted(cluster)
+    for name, needs_promotion in needs.get(vm, {}).items():
+        service = cluster.resource(name)
+        if service is None:
+            continue  # It is another VM.
+        if home not in dict(service.roles):
+            return False
+        if needs_promotion and (name, home) not in promoted:
+            return False
+    return True

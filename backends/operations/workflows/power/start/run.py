@@ -45,7 +45,7 @@ from backends.operations.workflows.power.start.plan import (
     list_shutdowns,
 )
 from backends.operations.workflows.power.start.unmanaged_domains import start_domain
-from backends.operations.workflows.reboot.boot_id import boot_ids
+from backends.operations.workflows.reboot.boot_id import read_boot_ids
 
 _NO_ROOM = "too little free memory"
 _EXAMINE_EVERY_S = 10.0
@@ -55,6 +55,7 @@ _GIVEN_UP_AFTER_S = 60.0
 
 
 async def run_start(proposal: Proposal[StartPlan], run: Run) -> None:
+    """Carry out a confirmed start. If it fails halfway, the error says how to repeat it."""
     before = run.cluster.version
     try:
         with journaled(run, KIND) as part:
@@ -89,6 +90,7 @@ class _Start:
         """The resources that the VMs have not waited for any longer."""
 
     async def carry_out(self) -> None:
+        """Start Pacemaker, the services and the guests, remove the marks, and report."""
         run = self._run
         not_enabled = await self._start_nodes()
         joined = [name for name in self._nodes.names if name not in not_enabled]
@@ -111,34 +113,47 @@ class _Start:
         # Storage may still come, so the unit's next attempt looks at those VMs again.
         given_up = refused if self._options.is_at_boot else left
         await self._change(partial(edits.leave_to_operator, given_up))
-        self._conclude(left | left_domains, not_enabled)
+        self._require_all_started(left | left_domains)
+        if not_enabled:
+            raise WorkflowFailed(
+                f"Pacemaker could not be enabled at boot on {all_of(not_enabled)}",
+                fix="check `systemctl status corosync pacemaker` there",
+            )
+        run.say(Stage.DONE, self._describe_success())
 
-    def _conclude(self, left: Mapping[str, str], disabled: Sequence[str]) -> None:
-        """Report the result, or raise `WorkflowFailed` with all that is missing."""
+    def _require_all_started(self, left: Mapping[str, str]) -> None:
+        """Raise `WorkflowFailed` with all guests and services that are down. `left`: the guests
+        that vmferry did not start, each with the reason."""
         run, homes = self._run, self._plan.homes
         by_reason: dict[str, list[str]] = {}
         for vm, why in left.items():
             by_reason.setdefault(why, []).append(vm)
         failures = [f"vmferry did not start {some_of(v)} ({why})" for why, v in by_reason.items()]
         failures += describe_down(homes.keys() - left, run.cluster)
-        if inactive := [n for n in self._late if (r := run.cluster.resource(n)) and not r.roles]:
+        late_services = filter(None, map(run.cluster.resource, self._late))
+        if inactive := [each.id for each in late_services if not each.roles]:
             failures.append(f"{some_of(inactive)} did not start")
-        if failures:
-            fix = "resolve that, or use `vmferry start VM`" if left else "see `vmferry status`"
-            if _NO_ROOM in by_reason:
-                fix = "make room, or accept that a node is overfilled"
-            raise WorkflowFailed("; ".join(failures), fix=fix)
-        if disabled:
-            raise WorkflowFailed(
-                f"Pacemaker could not be enabled at boot on {all_of(disabled)}",
-                fix="check `systemctl status corosync pacemaker` there",
-            )
-        away = [vm.id for vm in run.cluster.vms if homes.get(vm.id, vm.node) != vm.node]
-        moved = f" ({some_of(away)} on a different node)" if away else ""
-        up = edits.count_vms([vm.id for vm in run.cluster.vms if vm.state in UP])
-        outside = readiness.list_outside(run.cluster, self._nodes.left_out)
-        without = f", but without {all_of(outside)}" if outside else ""
-        run.say(Stage.DONE, f"the cluster is running again with {up}{moved}{without}")
+        if not failures:
+            return
+
+        if _NO_ROOM in by_reason:
+            fix = "make room, or accept that a node is overfilled"
+        elif left:
+            fix = "resolve that, or use `vmferry start VM`"
+        else:
+            fix = "see `vmferry status`"
+        raise WorkflowFailed("; ".join(failures), fix=fix)
+
+    def _describe_success(self) -> str:
+        """Return the last line: how many VMs run, which have moved, and which nodes are missing."""
+        cluster, homes = self._run.cluster, self._plan.homes
+        running = [vm.id for vm in cluster.vms if vm.state in UP]
+        text = f"the cluster is running again with {edits.count_vms(running)}"
+        if away := [vm.id for vm in cluster.vms if vm.id in homes and homes[vm.id] != vm.node]:
+            text += f" ({some_of(away)} on a different node)"
+        if outside := readiness.list_outside(cluster, self._nodes.left_out):
+            text += f", but without {all_of(outside)}"
+        return text
 
     async def _start_nodes(self) -> list[str]:
         """Start Pacemaker. Return the nodes where enabling it failed, which keep their marks."""
@@ -153,12 +168,13 @@ class _Start:
         self._require_no_new_shutdown()
         if edits.list_homes(run.cluster).keys() - {*self._plan.homes, *self._plan.reserved}:
             raise WorkflowFailed("the cluster remembers more VMs than the plan has shown")
-        boots = [*filter(None, (await boot_ids(self._backend, names)).values())]
+        boots = [*filter(None, (await read_boot_ids(self._backend, names)).values())]
         await self._change(partial(edits.note_start, boots, self._plan.reserved))
         self._has_resumed = True
         return await nodes.try_round(run, nodes.plan_enabling(run.cluster, names))
 
     async def _start_services(self) -> None:
+        """Enable the storage and all other services, and wait for them."""
         run = self._run
         if run.cluster.maintenance and run.cluster.shutdown.resources:
             marked = [each.resource for each in run.cluster.shutdown.resources]
@@ -173,11 +189,13 @@ class _Start:
             await self._nodes.require(self._find_missing_services)
 
     async def _find_missing_services(self) -> list[str]:
+        """Name what the VMs still wait for: nodes or quorum, and after those the services."""
         cluster = self._run.cluster
         members = readiness.find_missing_members(cluster, self._nodes.names)
         return members or [*readiness.find_missing_services(cluster, self._needs, self._without)]
 
     async def _wait_while_services_start(self) -> None:
+        """Wait for the services, but go on without those that an idle cluster does not start."""
         run, busy_at = self._run, time.monotonic()
 
         async def find_starting() -> list[str]:
@@ -194,10 +212,12 @@ class _Start:
             run.say(Stage.FOLLOWING, f"going on without {some_of(missing)}", is_note=True)
 
     def _require_quorum(self) -> None:
+        """Raise `WorkflowFailed` if there is no quorum, or a node has yet to be fenced."""
         if missing := readiness.find_missing_members(self._run.cluster, ()):
             raise WorkflowFailed(f"the VMs have to wait for {some_of(missing)}")
 
     async def _start_domains(self) -> dict[str, str]:
+        """Start the guests without a resource. Return those that stay off, with the reasons."""
         left = {}
         for domain, node in list_domains(self._run.cluster, self._nodes.names):
             self._require_no_new_shutdown()
@@ -239,6 +259,7 @@ class _Start:
         return faults | self._find_dependents(others, {*faults, *inactive})
 
     def _find_dependents(self, vms: Sequence[str], left: Collection[str]) -> dict[str, str]:
+        """Return those of these VMs that need one of the `left` resources, with the reason."""
         pairs = ((vm, first) for vm in vms for first in self._needs.get(vm, ()))
         return {vm: f"{first} has to start first" for vm, first in pairs if first in left}
 
@@ -247,9 +268,11 @@ class _Start:
         refused = self._find_dependents(batch, earlier)
         batch = [vm for vm in batch if vm not in refused]
         try:
-            await self._change(partial(edits.start_vms, batch), partial(self._check, batch), batch)
+            await self._change(
+                partial(edits.start_vms, batch), partial(self._require_safe_start, batch), batch
+            )
         except Refused as error:
-            if not batch[1:]:
+            if len(batch) <= 1:
                 return refused | dict.fromkeys(batch, error.what)
             for vm in batch:
                 refused |= await self._start_batch([vm], {*earlier, *refused})
@@ -258,14 +281,15 @@ class _Start:
             await settled(self._backend, batch)
         return refused
 
-    async def _check(self, batch: Sequence[str]) -> None:
+    async def _require_safe_start(self, batch: Sequence[str]) -> None:
         """Raise `Refused` if a guest already runs, or would lose data or lack memory on another
         node than its own. The marks stand in for the operation history, which has ended with the
         cluster."""
         backend, homes = self._backend, self._plan.homes
         actions = await predict_side_effects(backend, edits.start_vms(batch, backend.cluster))
-        for why in filter(None, (why_start_fails(backend.cluster, each) for each in actions)):
-            raise Refused(why)
+        for action in actions:
+            if why := why_start_fails(backend.cluster, action):
+                raise Refused(why)
         _, doubts = await rule_out_copies(backend, (), actions)
         away = tuple(a for a in actions if a.resource in batch and a.target != homes[a.resource])
         await confirm_facts(backend, Judgement(actions=away, not_checked=doubts))
@@ -278,15 +302,20 @@ class _Start:
         asked = {vm: to for vm, to in away.items() if to not in self._proposal.stakes.overfilled}
         if self._options.may_overfill or not asked:
             return
-        now = {vm.id: vm.node for vm in self._run.cluster.vms if vm.node}
-        due = {vm: now.get(vm, self._plan.homes[vm]) for vm in list_due(self._before, self._plan)}
-        targets = {vm: to for vm, to in {**due, **away}.items() if to in asked.values()}
+        places = {**self._locate_due_vms(), **away}
+        targets = {vm: to for vm, to in places.items() if to in asked.values()}
         unread = {vm: to for vm, to in targets.items() if vm not in self._sized}
         self._sized |= {vm.id: vm for vm in await read_sizes(self._backend, unread)}
         rows = [Row(vm, Fate.STARTS, target=to) for vm, to in targets.items()]
         _, marked = fit_rows(self._before, rows, [*self._sized.values()], asked)
         if any(row.fate is Fate.NO_ROOM for row in marked):
             raise Refused(_NO_ROOM)
+
+    def _locate_due_vms(self) -> dict[str, str]:
+        """Return the node of each VM of this start: where it runs by now, or else where it ran."""
+        running = {vm.id: vm.node for vm in self._run.cluster.vms if vm.node}
+        due = list_due(self._before, self._plan)
+        return {vm: running.get(vm, self._plan.homes[vm]) for vm in due}
 
     def _require_no_new_shutdown(self) -> None:
         """Raise `WorkflowFailed` if a shutdown has overtaken this start, and needs the marks."""
@@ -305,6 +334,7 @@ class _Start:
     async def _change_nodes(
         self, write: Callable[[Collection[str], Cluster], list[Command]], names: Sequence[str]
     ) -> None:
+        """Send what `write` returns for each of these nodes, one node at a time."""
         for name in names:
             await self._change(partial(write, [name]), stage=Stage.CLEARING)
 

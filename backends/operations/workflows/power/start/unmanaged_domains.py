@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from backends.model.cluster import NodeKind, NodeState
+from backends.analysis.power.state import list_hosts
+from backends.model.cluster import NodeState
 from backends.model.commands import guest_commands
 from backends.model.errors import VmferryError
 from backends.model.text import all_of
@@ -15,7 +16,7 @@ async def start_domain(run: Run, domain: str, node: str) -> str | None:
     """Start the domain on its earlier node, unless it runs. Return why it stays off, if it does."""
     if any((vm.domain or vm.id) == domain for vm in run.cluster.vms):
         return None  # It has got a resource since, so Pacemaker decides.
-    hosts = [each for each in run.cluster.nodes if each.kind is not NodeKind.GUEST]
+    hosts = list_hosts(run.cluster)
     census = await take_census(run.backend, (each.name for each in hosts))
     if _is_running(census, domain):
         return None
@@ -32,4 +33,5 @@ async def start_domain(run: Run, domain: str, node: str) -> str | None:
 
 
 def _is_running(census: Census, domain: str) -> bool:
+    """Return whether any node has reported this domain."""
     return any(domain in names for names in census.domains.values())

@@ -20,32 +20,34 @@ from backends.model.plan import Verdict, VerdictKind
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.states import require_vm
 from backends.operations.workflows.move.planner import FixedTargets, MovePlanner, why_harmful
-from backends.operations.workflows.reboot.readiness import let_pass
-from backends.operations.workflows.reboot.schedule import away_from
+from backends.operations.workflows.reboot.examination import let_time_pass
+from backends.operations.workflows.reboot.plan import find_vms_away
 
 
 class ReturnOfVMs(Struct, frozen=True):
-    """`homes`: node by VM. `restarted`: the VMs whose restart the operator has confirmed. `move`
-    carries moves out."""
+    """The return of the VMs to their nodes at the end of a turn."""
 
     backend: Backend
     homes: Mapping[str, str]
+    """The node to which each VM returns."""
     restarted: Collection[str]
+    """The VMs whose restart the operator has confirmed."""
     findings: doctor.Report
     move: Callable[[Sequence[Move]], Awaitable[None]]
+    """Carries moves out."""
 
     async def run(self, report: ProgressCallback) -> None:
-        """A VM stays away if Pacemaker would only move it away again, or if a colleague has moved
-        it. Raises `WorkflowFailed` if any other cannot return."""
+        """Move the VMs home. A VM stays away if Pacemaker would only move it away again, or if a
+        colleague has moved it. Raises `WorkflowFailed` if any other cannot return."""
         for _ in range(2 * len(self.homes) + 1):
             cluster = self.backend.cluster
-            away = away_from(cluster, self.homes)
+            away = find_vms_away(cluster, self.homes)
             placed = {
                 vm
                 for vm, home in away.items()
                 if is_wanted_elsewhere(require_vm(cluster, vm), home)
             }
-            verdicts = await self._verdicts({vm: away[vm] for vm in away if vm not in placed})
+            verdicts = await self._judge_moves({vm: away[vm] for vm in away if vm not in placed})
             # Those without side effects go first: after them, the others may have none either.
             verdicts.sort(key=lambda verdict: verdict.kind.rank)
             going = [verdict for verdict in verdicts if verdict.returns_to is None]
@@ -57,18 +59,20 @@ class ReturnOfVMs(Struct, frozen=True):
                     text = f"{vm} does not return to {away[vm]}: {why}"
                     report(Progress("", Stage.MOVING, text, is_note=True))
                 return
-            for wave in await self._order(going):
+            for wave in await self._order_waves(going):
                 if not await self._move_wave(wave):
                     break
-        names = ", ".join(away_from(self.backend.cluster, self.homes))
+        names = ", ".join(find_vms_away(self.backend.cluster, self.homes))
         raise WorkflowFailed(f"whenever one VM returns, Pacemaker moves another away: {names}")
 
-    async def _order(self, verdicts: Sequence[Verdict]) -> list[Wave]:
+    async def _order_waves(self, verdicts: Sequence[Verdict]) -> list[Wave]:
+        """Order the moves so that each finds enough memory, if need be by way of a third node.
+        Raises `WorkflowFailed` if there is no such order."""
         targets = {verdict.vms[0]: verdict.node for verdict in verdicts}
         order = await run_in_thread(partial(order_that_fits, self.backend.cluster, targets))
         if order is None:
-            await let_pass(self.backend, MEASURED_WITHIN_S)
-            detours = await self._detours(list(targets))
+            await let_time_pass(self.backend, MEASURED_WITHIN_S)
+            detours = await self._find_detours(list(targets))
             search = partial(order_that_fits, self.backend.cluster, targets, detours)
             order = await run_in_thread(search)
         if order is None:
@@ -79,22 +83,26 @@ class ReturnOfVMs(Struct, frozen=True):
             )
         return order
 
-    async def _detours(self, vms: Sequence[str]) -> dict[str, list[str]]:
-        """The nodes to which each VM could migrate live without side effects, if they had room."""
+    async def _find_detours(self, vms: Sequence[str]) -> dict[str, list[str]]:
+        """Return the nodes to which each VM could migrate live without side effects, if they had
+        room."""
         cluster = self.backend.cluster
         found = await self.backend.preview_separately(vms, [node.name for node in cluster.nodes])
         detours = {}
         for vm, verdicts in found.items():
-            if nodes := [n for n, each in verdicts.items() if _is_plain(self._advised(each))]:
+            if nodes := [
+                n for n, each in verdicts.items() if _is_plain_migration(self._apply_findings(each))
+            ]:
                 detours[vm] = [*nodes, *require_vm(cluster, vm).nodes]
         return detours
 
     async def _move_wave(self, wave: Wave) -> bool:
-        """Returns whether the order still holds: side effects end it."""
-        verdicts = await self._verdicts(wave)
+        """Make the wave's harmless moves, or else its first one alone. Return whether the later
+        waves are still valid, which they are not after side effects."""
+        verdicts = await self._judge_moves(wave)
         if any(verdict.kind is VerdictKind.NO_ROOM for verdict in verdicts):
-            await let_pass(self.backend, MEASURED_WITHIN_S)
-            verdicts = await self._verdicts(wave)
+            await let_time_pass(self.backend, MEASURED_WITHIN_S)
+            verdicts = await self._judge_moves(wave)
         live = {each.vms[0]: each.node for each in verdicts if each.kind is VerdictKind.LIVE}
         goal = FixedTargets(live, partial(why_harmful, self.backend.cluster))
         targets = (await MovePlanner(self.backend).plan(goal)).targets
@@ -107,6 +115,8 @@ class ReturnOfVMs(Struct, frozen=True):
         return False
 
     def _require_confirmed(self, verdict: Verdict) -> None:
+        """Raise `WorkflowFailed` if the move cannot succeed, or restarts a guest without
+        consent."""
         impossible = verdict.kind in (VerdictKind.NO_ROOM, VerdictKind.REFUSED)
         blocked = {*verdict.expected_failures} - {*verdict.reboots}
         if impossible or blocked or {*verdict.reboots} - {*self.restarted}:
@@ -117,15 +127,16 @@ class ReturnOfVMs(Struct, frozen=True):
                 fix=f"fix that, or move it by hand: `{by_hand}`",
             )
 
-    async def _verdicts(self, targets: Mapping[str, str]) -> list[Verdict]:
-        """On each of these moves by itself, in their order."""
+    async def _judge_moves(self, targets: Mapping[str, str]) -> list[Verdict]:
+        """Return the verdict on each of these moves by itself, in their order."""
         verdicts = await MovePlanner(self.backend).preview(targets)
-        return [*map(self._advised, verdicts.values())]
+        return [*map(self._apply_findings, verdicts.values())]
 
-    def _advised(self, verdict: Verdict) -> Verdict:
+    def _apply_findings(self, verdict: Verdict) -> Verdict:
+        """Return the verdict with the failures that the doctor expects."""
         return adjust_verdict(self.backend.cluster, verdict, self.findings)
 
 
-def _is_plain(verdict: Verdict) -> bool:
-    """Whether the VM migrates live, and nothing else happens."""
+def _is_plain_migration(verdict: Verdict) -> bool:
+    """Return whether the VM migrates live, and nothing else happens."""
     return verdict.kind.is_live and len(verdict.actions) == 1 and not verdict.expected_failures

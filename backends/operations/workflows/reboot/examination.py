@@ -24,10 +24,10 @@ from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import settled
 from backends.operations.workflows.move.delays import find_restart
-from backends.operations.workflows.reboot.schedule import (
-    is_over,
+from backends.operations.workflows.reboot.preconditions import (
+    is_failure_over,
     list_absent,
-    why_not_now,
+    why_cannot_leave_service,
     why_reboots_harm,
 )
 
@@ -57,8 +57,8 @@ class Examination(Struct, frozen=True):
 
 
 async def find_problems(backend: Backend, node: str | None = None) -> Examination:
-    """What audit and doctor find wrong now. `node`: the only one that is to go down. Raises what
-    they raise."""
+    """Return what audit and doctor find wrong now. `node`: the only one that is to go down. Raises
+    what they raise."""
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.run import audit
     from backends.audit.shutdown import judge_shutdowns
@@ -67,15 +67,21 @@ async def find_problems(backend: Backend, node: str | None = None) -> Examinatio
     report = replace(await examine(backend), awaits_jobs=True)
     losses = (await audit(backend)).reports
     problems = (
-        *(problem for loss in losses if loss.collapse is None for problem in _of_loss(loss)),
-        *_of_doctor(report),
+        *(
+            problem
+            for loss in losses
+            if loss.collapse is None
+            for problem in _list_failover_problems(loss)
+        ),
+        *_list_doctor_problems(report),
     )
     hosts = (each for each in backend.cluster.nodes if each.kind is not NodeKind.GUEST)
     nodes = [each.name for each in hosts if each.state not in LOST and node in (None, each.name)]
     return Examination(report, problems, await judge_shutdowns(backend, nodes, report))
 
 
-def _of_loss(report: LossReport) -> Iterator[Problem]:
+def _list_failover_problems(report: LossReport) -> Iterator[Problem]:
+    """Yield a problem for each VM that would stay down after the failure that the audit assumes."""
     for each in report.down:
         text = f"if {report.loss} failed, {each.vm} {each.fate.conditional}"
         if why := "; ".join(reasons(each, time.time())):
@@ -83,9 +89,9 @@ def _of_loss(report: LossReport) -> Iterator[Problem]:
         yield Problem(f"{each.vm} without {report.loss}", text, lost_vm=each.vm)
 
 
-def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
-    """What passes by itself, and what is wrong with the cluster or a node. Whether a VM can migrate
-    live is no matter of these: the evacuation is planned with the same report."""
+def _list_doctor_problems(report: doctor.Report) -> Iterator[Problem]:
+    """Yield the findings that pass by themselves, and the faults of the cluster or a node. Whether
+    a VM can migrate live is left to the evacuation, which is planned with the same report."""
     for found in report.findings:
         general = found.vm is None and not found.concerns and not found.hinders
         if found.passes or (general and found.state is doctor.State.WRONG):
@@ -135,7 +141,7 @@ async def require_ready(
         if not all(each.passes for each in new) or waited_s > PASSED_WITHIN_S:
             raise Refused(f"new since you confirmed the plan: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
-        await let_pass(backend, ASK_EVERY_S)
+        await let_time_pass(backend, ASK_EVERY_S)
 
 
 def _sort_new_problems(
@@ -161,6 +167,7 @@ def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:
 
 
 def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
+    """Return the members other than `node` that have left service between the two states."""
     known = {(each.name, each.state) for each in list_absent(before, node)}
     return [each.name for each in list_absent(now, node) if (each.name, each.state) not in known]
 
@@ -168,6 +175,7 @@ def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
 def require_as_examined(
     backend: Backend, node: str, reboot: RollingReboot, examined: Cluster
 ) -> None:
+    """Raise `Refused` if the cluster is not healthy, or another node has left since `examined`."""
     require_in_service(backend, node, reboot)
     require_no_departure(examined, backend.cluster, node)
 
@@ -178,8 +186,8 @@ def require_no_departure(examined: Cluster, now: Cluster, node: str) -> None:
         raise Refused(f"{some_of(departed)} went out of service after the storage was checked")
 
 
-async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
-    """Whether the node may go down, by what the nodes answer now."""
+async def judge_node_shutdown(backend: Backend, node: str) -> Shutdown:
+    """Examine the cluster now, and return what speaks against taking this node down."""
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.shutdown import judge_shutdowns
     from backends.doctor.examine import examine
@@ -190,7 +198,8 @@ async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
 async def wait_until_dispensable(
     backend: Backend, node: str, report: ProgressCallback, accepted: Collection[str] = ()
 ) -> None:
-    """The last check before an empty node goes down: hours may have passed since the plan.
+    """Wait until storage and quorum can do without this empty node. It is the last check before the
+    node goes down: hours may have passed since the plan.
 
     `accepted`: those of `Shutdown.unchecked` that the operator answers for. Raises `Refused`.
     """
@@ -198,13 +207,13 @@ async def wait_until_dispensable(
     report(Progress("", Stage.PREPARING, f"checking whether {node} may go down now"))
     has_asked_again = False
     while True:
-        shutdown = await ask_shutdown(backend, node)
+        shutdown = await judge_node_shutdown(backend, node)
         unchecked = [each for each in shutdown.unchecked if each not in accepted]
         if reasons := "; ".join(shutdown.objections or shutdown.waits):
             if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
                 raise Refused(reasons)
             report(Progress("", Stage.PREPARING, f"waiting for this to clear: {reasons}"))
-            await let_pass(backend, ASK_EVERY_S)
+            await let_time_pass(backend, ASK_EVERY_S)
         elif not unchecked:
             return
         elif has_asked_again:
@@ -215,8 +224,8 @@ async def wait_until_dispensable(
 
 
 async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:
-    """The doctor's report, once all is over that passes by itself: the storage of a node that was
-    rebooted has to catch up. Raises `Refused` if that takes too long."""
+    """Return the doctor's report, once all is over that passes by itself: the storage of a node
+    that was rebooted has to catch up. Raises `Refused` if that takes too long."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.examine import examine
 
@@ -230,20 +239,22 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
         if backend.cluster.taken_at - began > PASSED_WITHIN_S:
             raise Refused(f"this has still not cleared: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
-        await let_pass(backend, ASK_EVERY_S)
+        await let_time_pass(backend, ASK_EVERY_S)
 
 
 async def wait_until_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
     """Let Pacemaker recover what has just failed, and then raise like `require_in_service`."""
     cluster = backend.cluster
-    if failed := [each.resource for each in cluster.failures if not is_over(cluster, each)]:
+    if failed := [each.resource for each in cluster.failures if not is_failure_over(cluster, each)]:
         await settled(backend, failed)
     require_in_service(backend, node, reboot)
 
 
 def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
     """Raise `Refused` if too few nodes are in service, or the cluster is not healthy."""
-    if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
+    if (
+        reason := why_cannot_leave_service(backend.cluster, node, reboot.mark, reboot.voters)
+    ) is not None:
         for failure in backend.cluster.failures:
             if find_restart(backend.cluster, failure.resource) is not None:
                 raise GuestBusy(failure.resource, reason)  # An evacuation waits for that.
@@ -252,7 +263,7 @@ def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> No
         raise Refused(reason)
 
 
-async def let_pass(backend: Backend, seconds: float) -> None:
+async def let_time_pass(backend: Backend, seconds: float) -> None:
     """Wait until the cluster state is that much newer."""
     end = backend.cluster.taken_at + seconds
     async with aclosing(ticking(backend)) as states:

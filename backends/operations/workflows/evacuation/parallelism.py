@@ -13,15 +13,16 @@ from backends.model.migration import Estimate
 from backends.operations.checks.measurements import estimate_migrations
 from backends.operations.planning.proposal import Context
 from backends.operations.states import require_vm
-from backends.operations.workflows.evacuation.fates import EvacuationPlan
+from backends.operations.workflows.evacuation.plan import EvacuationPlan
 
 MOST_AT_ONCE = 4
 """By default, Pacemaker runs no more actions than this on a node with two cores."""
 
 
 async def choose_at_once(context: Context, plan: EvacuationPlan) -> int:
-    """Return the plan's number, or a higher one if the cluster has no `migration-limit`, and
-    earlier migrations show that the line bears it and that it saves time."""
+    """Return how many VMs migrate in parallel. That is more than the plan's number if the cluster
+    has no `migration-limit`, and earlier migrations show that the network bears it and that it
+    saves time."""
     backend, alone = context.backend, [each.vm for each in plan.vms if each.alone]
     trips = [(require_vm(backend.cluster, move.vm), move.node) for move in plan.moves]
     together = [vm for vm, _ in trips if vm.id not in alone]

@@ -16,8 +16,8 @@ from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.overrides import as_records
 
 
-async def unprotecting(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
-    """What `unprotect` would send."""
+async def plan_unprotect(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
+    """Return the commands that revert an earlier version's `on-fail=block`."""
     if not (records := _list_records(entry)):
         return ()
     editor = Editor(await backend.configuration(), new_owner(""))
@@ -25,7 +25,8 @@ async def unprotecting(backend: Backend, entry: JournalEntry) -> tuple[Command, 
 
 
 async def unprotect(run: Run) -> None:
-    """Raises `Refused` if only the block keeps a guest running."""
+    """Revert an earlier version's `on-fail=block`. Raises `Refused` if only the block keeps a guest
+    running."""
     records = _list_records(run.entry)
 
     async def require_no_failure() -> None:
@@ -43,4 +44,5 @@ async def unprotect(run: Run) -> None:
 
 
 def _list_records(entry: JournalEntry) -> list[Record]:
+    """Return the `on-fail=block` settings that the entry has noted, as records to revert."""
     return as_records(each for note in entry.notes for each in note.blocked)

@@ -1,4 +1,4 @@
-"""What happens to each VM when its node is evacuated. Pure."""
+"""The plan of an evacuation: what happens to each VM, and by which commands. Pure."""
 
 from __future__ import annotations
 
@@ -33,6 +33,8 @@ from backends.model.resources import Resource
 
 
 class EvacuationWay(StrEnum):
+    """The two ways to empty a node."""
+
     VM_BY_VM = "VM by VM"
     """Live moves in a queue, then standby for the other VMs, then the constraints are removed."""
     STANDBY = "by standby"
@@ -40,6 +42,8 @@ class EvacuationWay(StrEnum):
 
 
 class Outcome(StrEnum):
+    """What an evacuation does to one VM."""
+
     LIVE = "moves live"
     REBOOT = "is restarted elsewhere"
     STOP = "is stopped"
@@ -52,7 +56,9 @@ class EvacuatedVM(Struct, frozen=True):
 
     vm: str
     by_standby: Outcome
+    """What a standby would do to it."""
     standby_target: str | None = None
+    """Where a standby would send it."""
     target: str | None = None
     """Where a move would migrate it live; `None` if no node qualifies."""
     why: str | None = None
@@ -75,10 +81,12 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether it stays because of the operator's edits."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
+        """Return what happens to the VM in this way of evacuating."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
         return Outcome.LIVE if moved else self.by_standby
 
     def goes_to(self, way: EvacuationWay) -> str | None:
+        """Return the VM's new node in this way of evacuating; `None` if it stays or stops."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
         return self.target if moved else self.standby_target
 
@@ -100,6 +108,7 @@ class EvacuationPlan(Struct, frozen=True):
     """What may go wrong by standby."""
     version: CibVersion | None = None
     at_once: int = 1
+    """How many VMs may migrate in parallel."""
     protections: tuple[Command, ...] = ()
     """Sent first, so that no failed migration restarts a guest."""
     objections: tuple[str, ...] = ()
@@ -130,33 +139,33 @@ class EvacuationPlan(Struct, frozen=True):
         return tuple(distinct.values())
 
     def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
-        """The actions that are not the outcome of one of its VMs."""
+        """Return the actions that are not the outcome of one of its VMs."""
         own = {each.vm for each in self.vms if standby or each.fate(way) is Outcome.LIVE}
         actions = self.actions(way, standby=standby)
         return tuple(a for a in actions if a.resource not in own or a.target == self.node)
 
     def all_warnings(self, way: EvacuationWay) -> tuple[str, ...]:
-        """All warnings that apply to this way."""
+        """Return all warnings that apply to this way."""
         return (*self.failing_starts, *self.shutdown_limits(way), *self.risks(way))
 
     def risks(self, way: EvacuationWay) -> tuple[str, ...]:
-        """What may go wrong."""
+        """Return the warnings of what may go wrong in this way of evacuating."""
         risks = self.move_risks if way is EvacuationWay.VM_BY_VM else self.standby_risks
         return (*risks, *self.warnings)
 
     def shutdown_limits(self, way: EvacuationWay) -> tuple[str, ...]:
-        """How long the guests that would be stopped have to shut down."""
+        """Return warnings of how long the guests that would be stopped have to shut down."""
         ends = self.interrupted(way)
         return tuple(
             shutdown_warnings((e.vm, e.shutdown_limit_s) for e in self.vms if e.vm in ends)
         )
 
     def having(self, way: EvacuationWay, *fates: Outcome) -> tuple[str, ...]:
-        """The VMs with one of these outcomes."""
+        """Return the VMs with one of these outcomes."""
         return tuple(leaving.vm for leaving in self.vms if leaving.fate(way) in fates)
 
     def interrupted(self, way: EvacuationWay) -> tuple[str, ...]:
-        """The VMs whose guests would be stopped. Enter alone does not confirm that."""
+        """Return the VMs whose guests would be stopped. Enter alone does not confirm that."""
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
@@ -166,6 +175,7 @@ class EvacuationPlan(Struct, frozen=True):
 
     @property
     def misfits(self) -> tuple[str, ...]:
+        """The VMs for which no target has memory left."""
         return tuple(each.vm for each in self.vms if each.overfills)
 
     def loads(self, way: EvacuationWay) -> tuple[Memory, ...]:
@@ -198,65 +208,68 @@ class EvacuationPlan(Struct, frozen=True):
         return tuple(moves)
 
     def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
-        """The exact commands. If guests would be stopped and `allow_reboot` is not set, an
+        """Return the exact commands. If guests would be stopped and `allow_reboot` is not set, an
         evacuation VM by VM leaves out the standby."""
         standby = node_commands.standby(self.node, on=True)
         if way is EvacuationWay.STANDBY:
             if self.forbidding_standby(way):
                 return ()
-            return (*self.protections, *_forgets(self.vms, way), standby)
+            return (*self.protections, *_list_history_cleanups(self.vms, way), standby)
 
         due = list(self.protections)
         if self.pins:
             due.append(constraint_commands.pin(self.pins))
-        due += self._there()
+        due += self._list_move_commands()
         are_stops_confirmed = allow_reboot or not self.interrupted(way)
         if are_stops_confirmed and not self.forbidding_standby(way):
             without_move = [each for each in self.vms if each.target is None]
-            due += _forgets(without_move, way)
+            due += _list_history_cleanups(without_move, way)
             due.append(standby)
         due += (each.clear for each in self.vms if each.target and each.clear)
         due += constraint_commands.unpin(self.pins)
         return tuple(due)
 
-    def _there(self) -> Iterator[Command]:
-        """The commands for the live moves, in the batches that the queue would start."""
+    def _list_move_commands(self) -> Iterator[Command]:
+        """Yield the commands for the live moves, in the batches that the queue would start."""
         live = {leaving.vm: leaving for leaving in self.vms if leaving.target is not None}
         trips = {vm: (self.node, leaving.target or "") for vm, leaving in live.items()}
         alone = [leaving.vm for leaving in self.vms if leaving.alone]
         for wave in batches(trips, alone, self.at_once):
-            yield from _forgets([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
+            yield from _list_history_cleanups([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
             yield constraint_commands.moves({vm: live[vm].target or "" for vm in wave})
 
 
-def _forgets(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:
+def _list_history_cleanups(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:
+    """Yield the commands that clear a VM's operation history on its target, for each VM that
+    migrates live to a node where it has run before."""
     for each in leaving:
         target = each.goes_to(way)
         if target in each.stayed_on and each.fate(way) is Outcome.LIVE:
             yield history_commands.clear_node_history(each.vm, target or "")
 
 
-def on_node(cluster: Cluster, node: str) -> tuple[VM, ...]:
-    """The VMs that run there, or that Pacemaker considers active there."""
+def list_vms_on(cluster: Cluster, node: str) -> tuple[VM, ...]:
+    """Return the VMs that run on the node, or that Pacemaker considers active there."""
     return tuple(vm for vm in cluster.vms if vm.node == node or node in vm.nodes)
 
 
-def active_resources(cluster: Cluster, node: str) -> tuple[Resource, ...]:
-    """What else Pacemaker runs there, such as storage. A fence device holds nothing."""
+def list_active_resources(cluster: Cluster, node: str) -> tuple[Resource, ...]:
+    """Return the node's active resources, such as storage, but no VMs or fence devices."""
     active = (each for each in cluster.resources if node in dict(each.roles))
     return tuple(each for each in active if not each.is_fence_device)
 
 
 def describe_leftovers(cluster: Cluster, name: str) -> Iterator[str]:
-    """What keeps a node from being empty, besides its VMs."""
-    for resource in active_resources(cluster, name):
+    """Describe what keeps a node from being empty, besides its VMs."""
+    for resource in list_active_resources(cluster, name):
         state = "has failed, and is" if resource.failed else "is"
         yield f"{resource.id} {state} still active on {name}"
     yield from describe_strays(cluster, name)
 
 
 def describe_strays(cluster: Cluster, name: str) -> Iterator[str]:
-    """The guests on a node that Pacemaker does not know to be there. No standby moves them."""
+    """Describe the guests on a node that Pacemaker does not know to be there. No standby moves
+    them."""
     node = cluster.node(name)
     for domain in node.unmanaged_domains if node else ():
         yield f"{domain.name} runs on {name}, and Pacemaker does not manage it"
@@ -271,12 +284,12 @@ def make_evacuation_plan(
     moves: Sequence[Action] = (),
     clearing: Sequence[Action] = (),
 ) -> EvacuationPlan:
-    """The plan for a node. `standby`: what the scheduler would do in response to a standby.
+    """Return the plan for a node. `standby`: what the scheduler would do in response to a standby.
     `targets`: where a move would migrate each VM live. `moves`: what it would do in response to
     these moves, and `clearing` to the removal of their constraints."""
     stops = [each for each in (*moves, *standby, *clearing) if stops_guest(cluster, each)]
     planned = {action.resource: action for action in (*standby, *stops)}
-    here = [vm.id for vm in on_node(cluster, node)]
+    here = [vm.id for vm in list_vms_on(cluster, node)]
     names = dict.fromkeys(
         (*targets, *here, *stopped_guests(cluster, (*standby, *moves, *clearing)))
     )
@@ -284,7 +297,7 @@ def make_evacuation_plan(
     plan = EvacuationPlan(
         node=node,
         vms=tuple(
-            _leaving(cluster, node, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms
+            _plan_vm(cluster, node, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms
         ),
         by_moves=tuple(moves),
         by_standby=tuple(standby),
@@ -293,14 +306,15 @@ def make_evacuation_plan(
         cluster=cluster,
         version=cluster.version,
         at_once=at_once(cluster),
-        warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
+        warnings=tuple(_warn_of_failing_stops(cluster, node)) if vms else (),
         failing_starts=tuple(filter(None, (why_start_fails(cluster, each) for each in standby))),
     )
     return with_risks(cluster, plan)
 
 
-def _what_a_stop_ends_in(cluster: Cluster, node: str) -> Iterator[str]:
-    """Without libvirt, VirtualDomain cannot stop a guest, and its stop operation fails."""
+def _warn_of_failing_stops(cluster: Cluster, node: str) -> Iterator[str]:
+    """Yield a warning if libvirt is down on the node. Without libvirt, VirtualDomain cannot stop a
+    guest, and its stop operation fails."""
     if (down := why_no_libvirt(cluster, node)) is not None:
         fenced = cluster.fencing_enabled is not False
         end = f"fences {node}, with all its guests" if fenced else "leaves them blocked there"
@@ -321,7 +335,7 @@ def with_misfits(plan: EvacuationPlan, misfits: Collection[str]) -> EvacuationPl
 
 
 def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
-    """The plan with the risks of its live migrations."""
+    """Return the plan with the risks of its live migrations."""
     vms = [vm for vm in (cluster.vm(leaving.vm) for leaving in plan.vms) if vm is not None]
 
     def live(way: EvacuationWay) -> list[VM]:
@@ -341,7 +355,7 @@ def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
     return replace(plan, move_risks=(*by_move, *guards), standby_risks=by_standby)
 
 
-def _leaving(
+def _plan_vm(
     cluster: Cluster, node: str, vm: VM, action: Action | None, target: str | None
 ) -> EvacuatedVM:
     """Return the plan's entry for one VM. `action`: what a standby would do to it. `target`: where
@@ -354,7 +368,7 @@ def _leaving(
     elif action.kind is ActionKind.STOP:
         fate, why = Outcome.STOP, _why_stopped(vm, node, action)
     else:
-        fate = _fate(action)
+        fate = _classify_action(action)
         why = vm.live_migration.reason or action.reason or "the scheduler gives no reason"
         standby_target = action.target
 
@@ -398,7 +412,8 @@ def _why_stopped(vm: VM, node: str, stop: Action) -> str:
     return "; ".join(obstacles) or stop.reason or "no node can run it"
 
 
-def _fate(action: Action) -> Outcome:
+def _classify_action(action: Action) -> Outcome:
+    """Return the outcome for a VM of a scheduler's action other than a stop."""
     if action.kind is ActionKind.MIGRATE:
         return Outcome.LIVE
     return Outcome.REBOOT if action.kind in INTERRUPTING else Outcome.STAY

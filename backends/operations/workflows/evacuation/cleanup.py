@@ -1,0 +1,161 @@
+"""Remove the constraints of an evacuation's moves, and its pins."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from backends.analysis.constraints import clearing_own
+from backends.journal.format import Closed, End, Note
+from backends.journal.intents import EvacuationIntent, MoveIntent
+from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import has_no_migration, require_vm, settled
+from backends.operations.workflows.evacuation.pins import (
+    find_pins,
+    list_pin_removals,
+    remove_pins,
+)
+from backends.operations.workflows.evacuation.plan import (
+    list_vms_on,
+)
+
+
+async def clear_constraints(
+    run: Run, intent: EvacuationIntent, *, is_partial: bool = False
+) -> None:
+    """Remove the constraints of the moves, except where that would bring a VM back to the node or
+    harm a guest. Remove the pins too. `is_partial`: keep them if VMs would move without them."""
+    await wait_for_copies(run, Stage.CLEARING)
+    await run.supervisor.wait_for_rescues()
+    if find_pins(run):
+        await _clear_pins(run, intent, is_partial=is_partial)
+    vms = list_constrained_vms(run, intent)
+    if vms:
+        was_refused = await _remove_constraints(run, intent, vms)
+        if was_refused and len(vms) > 1:
+            for vm in vms:  # Perhaps only one of them has to keep its constraint.
+                await _remove_constraints(run, intent, [vm])
+    await wait_for_copies(run, Stage.CLEARING)
+    if kept := list_constrained_vms(run, intent):
+        await _clear_returned(run, intent, kept)
+
+
+async def _clear_pins(run: Run, intent: EvacuationIntent, *, is_partial: bool) -> None:
+    """Remove the pins, together with the moves' constraints if the node is in standby, and wait
+    until the VMs have settled."""
+    vms = [*list_constrained_vms(run, intent), *find_pins(run)]
+    node = run.cluster.node(intent.node)
+    if node is not None and node.standby:
+        await _remove_constraints(run, intent, vms)  # All in one write, as the plan has it.
+    await remove_pins(run, may_migrate=not is_partial)
+    await settled(run.backend, vms)  # Pacemaker may now spread them anew.
+
+
+async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[str]) -> None:
+    """Remove the constraints of the VMs that return anyway, as when their target goes into standby.
+    Those would move them again later, without protection."""
+    due = {each.resource for each in await run.backend.simulate(()) if each.target == intent.node}
+    if returning := [vm for vm in kept if vm in due]:
+        await settled(run.backend, returning)
+    if returned := [vm.id for vm in list_vms_on(run.cluster, intent.node) if vm.id in kept]:
+        await _remove_constraints(run, intent, returned)
+
+
+async def wait_for_copies(run: Run, stage: Stage) -> None:
+    """Wait for the migrations that the last state shows. Each change reads a fresh one itself."""
+    if not has_no_migration(run.cluster):
+        await run.wait_for_migrations(stage)
+
+
+async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collection[str]) -> bool:
+    """Remove in one write the constraints that still name the evacuation's targets. Return whether
+    they have to stay."""
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        own = {*list_constrained_vms(run, intent)} & {*vms}
+        edits = []
+        for each in intent.evacuees:
+            if each.vm in own:
+                edits += clearing_own(require_vm(cluster, each.vm), each.target, each.removed)
+        return [*edits, *list_pin_removals(run, vms)]
+
+    async def require_to_stay_away() -> None:
+        for action in await run.backend.simulate(list_edits(run.cluster)):
+            if action.target == intent.node and action.resource in vms:
+                raise Refused(f"Pacemaker would {action}")
+
+    def list_spent(_: Cluster) -> list[Record]:
+        return [record for record in run.records if record.cause in vms]
+
+    try:
+        await run.change(
+            list_edits, Stage.CLEARING, check=require_to_stay_away, taken_back=list_spent
+        )
+    except Refused as error:
+        if len(vms) == 1:
+            text = f"the constraint of {', '.join(vms)} remains: {error.what}"
+            run.say(Stage.CLEARING, text, is_note=True)
+        return True
+    return False
+
+
+def list_constrained_vms(run: Run, intent: EvacuationIntent) -> list[str]:
+    """Return the VMs that still have the constraint of their move, and are neither migrating nor
+    blocked."""
+    names = []
+    for evacuee in intent.evacuees:
+        vm = run.cluster.vm(evacuee.vm)
+        if vm is None or not has_move_constraint(vm, evacuee.target):
+            continue
+        if vm.state is VMState.BLOCKED or run.cluster.migration(vm.id) is not None:
+            continue
+        with_removable = replace(vm, constraints=evacuee.removed)
+        is_removal_planned = has_move_constraint(with_removable, evacuee.target)
+        if is_removal_planned or _has_moved(run, vm.id):  # Otherwise it is a colleague's.
+            names.append(evacuee.vm)
+    return names
+
+
+def _has_moved(run: Run, vm: str) -> bool:
+    """Return whether this evacuation has moved the VM.
+
+    A colleague may have chosen the same target. Only the journal knows the moves of an earlier
+    version, of a login that may write no record, and of a VM that has been held since."""
+    if any(each.resource == vm and each.prefers for each in run.records):
+        return True
+
+    def is_own_move(intent: object) -> bool:
+        if not isinstance(intent, MoveIntent):
+            return False
+        return intent.vm == vm and intent.at >= run.entry.intent.at
+
+    finished = run.journal.finished_entries(run.cluster)
+    if any(is_own_move(intent) for _, intent in run.journal.unfinished(run.cluster)):
+        return True
+    return any(_was_move_sent(lines) and is_own_move(intent) for intent, lines in finished)
+
+
+def _was_move_sent(lines: Collection[object]) -> bool:
+    """Return whether a journal entry has sent its move, and has not ended as "not moved"."""
+    if any(isinstance(each, Closed) and each.end is End.NOT_MOVED for each in lines):
+        return False
+    return any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
+
+
+def has_any_vm_left(run: Run, intent: EvacuationIntent) -> bool:
+    """Return whether any VM has left the node since the evacuation began, or is kept away by a
+    constraint."""
+    vms = filter(None, (run.cluster.vm(evacuee.vm) for evacuee in intent.evacuees))
+    if any(intent.node not in vm.nodes for vm in vms):
+        return True
+    return bool(list_constrained_vms(run, intent))
+
+
+def has_move_constraint(vm: VM, target: str | None) -> bool:
+    """Return whether the VM has the constraint that a move to that node sets."""
+    return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)

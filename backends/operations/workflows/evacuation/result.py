@@ -1,0 +1,205 @@
+"""End an evacuation as complete, partial or given up, and word its last line."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NoReturn
+
+from backends.analysis.moves.outcome import MoveOutcome
+from backends.analysis.op_history import calls, was_started
+from backends.analysis.states import standing_text, state_text
+from backends.journal.intents import EvacuationIntent, Evacuee
+from backends.model.cluster import LOST, VM, Cluster
+from backends.model.errors import VmferryError, WorkflowFailed
+from backends.operations.outcome import Outcome
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.workflows.evacuation.cleanup import (
+    clear_constraints,
+    has_move_constraint,
+    list_constrained_vms,
+)
+from backends.operations.workflows.evacuation.pins import (
+    describe_pins,
+)
+from backends.operations.workflows.evacuation.plan import (
+    EvacuatedVM,
+    describe_leftovers,
+    list_vms_on,
+)
+from backends.operations.workflows.move.control import STOPPED
+
+
+def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outcome]) -> None:
+    """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
+    was confirmed."""
+    cluster, node = run.cluster, intent.node
+    rebooted = {each.vm for each in outcomes if each.end is MoveOutcome.REBOOTED}
+    tally = _Tally()
+    for evacuee in intent.evacuees:
+        if vm := cluster.vm(evacuee.vm):
+            tally.add_vm(node, evacuee, vm, was_rebooted=vm.id in rebooted)
+    problems = "; ".join((*tally.problems, *_describe_loose_ends(run, intent)))
+
+    run.entry.close(problems or "empty")
+    state = _describe_standby(cluster, node)
+    if problems:
+        raise WorkflowFailed(f"{state}, but {problems}", where=node)
+    run.say(Stage.DONE, f"{state} and empty: {tally.describe_success()}")
+
+
+async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None:
+    """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
+    The node does not go into standby."""
+    await clear_constraints(run, intent, is_partial=True)
+    cluster, node = run.cluster, intent.node
+    gone = {}
+    for evacuee in intent.evacuees:
+        vm = cluster.vm(evacuee.vm)
+        if vm is None or not vm.node or not evacuee.target:
+            continue
+        if node not in (vm.node, *vm.nodes):
+            gone[vm.id] = evacuee.target
+    constraints = "; ".join((describe_kept(cluster, gone), *describe_pins(run)))
+    state = "NOT empty, and" if list_vms_on(cluster, node) else "empty, but"
+    run.entry.close(f"left behind: {stays}")
+    text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{constraints}"
+    run.say(Stage.DONE, text, partial=True)
+
+
+async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> NoReturn:
+    """End the evacuation early. Of the moves' constraints, only those stay that keep a VM from
+    going back to the node. Raises `WorkflowFailed`."""
+    await clear_constraints(run, intent)
+    run.entry.close(f"given up: {cause.what}")
+    node, cluster = intent.node, run.cluster
+    held = list_constrained_vms(run, intent)
+    staying = ", ".join(vm.id for vm in list_vms_on(cluster, node))
+    state = f"{_describe_standby(cluster, node)}, and has {staying or 'nothing'} on it"
+    fixes = [cause.fix] if cause.fix else []
+    fixes += describe_pins(run)
+    if held:
+        fixes.append(
+            f"the constraints of {', '.join(held)} remain, because these VMs would return "
+            "without them. To remove them: vmferry clear VM"
+        )
+    raise WorkflowFailed(f"{state}; {cause.text}", where=node, fix="; ".join(fixes) or None)
+
+
+@dataclass
+class _Tally:
+    """What has become of the VMs of an evacuation."""
+
+    moved: list[str] = field(default_factory=list)
+    """The VMs that have migrated live."""
+    restarted: list[str] = field(default_factory=list)
+    """The VMs that were restarted or stopped with the operator's consent."""
+    disabled: list[str] = field(default_factory=list)
+    """The VMs that somebody else has stopped."""
+    problems: list[str] = field(default_factory=list)
+    """A clause for each VM that has not ended as the operator confirmed."""
+
+    def add_vm(self, node: str, evacuee: Evacuee, vm: VM, *, was_rebooted: bool) -> None:
+        """Count a VM that had to leave `node`. `was_rebooted`: the supervisor saw a restart."""
+        if node in vm.nodes or vm.node == node:
+            self.problems.append(f"{vm.id} stays on it ({_name_state(vm)})")
+        elif vm.node is None:
+            self._add_stopped_vm(evacuee, vm)
+        elif evacuee.reboot and (was_rebooted or was_started(evacuee.calls, vm)):
+            self.restarted.append(vm.id)  # That may have come only with the end of its pin.
+        elif was_rebooted:
+            self.problems.append(f"{vm.id} was restarted on {vm.node}")
+        elif set(calls(vm)) - set(evacuee.calls):
+            # A VM without new operations was moved earlier, and is only here for its constraint.
+            self.moved.append(vm.id)
+
+    def _add_stopped_vm(self, evacuee: Evacuee, vm: VM) -> None:
+        """Count a VM that runs on no node."""
+        if vm.is_disabled:
+            self.disabled.append(vm.id)
+        elif evacuee.reboot:
+            self.restarted.append(f"{vm.id} {state_text(vm)}")
+        else:
+            self.problems.append(f"{vm.id} {state_text(vm)}")
+
+    def describe_success(self) -> str:
+        """Say how many VMs have migrated, and which were restarted or stopped."""
+        results = []
+        if self.moved or not self.restarted:
+            results.append(f"{len(self.moved)} moved live")
+        if self.restarted:
+            results.append(f"{', '.join(self.restarted)} restarted, as confirmed")
+        if self.disabled:
+            results.append(f"{', '.join(self.disabled)} stopped by somebody else")
+        return "; ".join(results)
+
+
+def _describe_loose_ends(run: Run, intent: EvacuationIntent) -> Iterator[str]:
+    """Yield what is wrong besides the planned VMs' places: anything else on the node, temporary
+    settings that remain, and the loss of the node."""
+    cluster, node = run.cluster, intent.node
+    planned = {evacuee.vm for evacuee in intent.evacuees}
+    for vm in list_vms_on(cluster, node):
+        if vm.id not in planned:
+            yield f"{vm.id} is on it now ({_name_state(vm)})"
+    for name in list_constrained_vms(run, intent):
+        yield f"the constraint of {name} remains"
+    for record in run.records:
+        if record.maintenance and record.cause == record.resource:
+            yield f"{record.resource} stays in maintenance mode"
+    yield from describe_pins(run)
+    yield from describe_leftovers(cluster, node)
+    known = cluster.node(node)
+    if known is not None and known.state in LOST:
+        yield f"{node} was lost or fenced meanwhile"
+
+
+def _describe_standby(cluster: Cluster, name: str) -> str:
+    """Say whether the node is in standby."""
+    node = cluster.node(name)
+    if node is not None and node.standby:
+        return f"{name} is in standby"
+    return f"{name} is not in standby"
+
+
+def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
+    """Describe why the node does not count as evacuated: it has VMs, or is not in standby."""
+    if (known := cluster.node(node)) is not None and not known.standby:
+        yield f"{node} is no longer in standby"
+    yield from map(standing_text, list_vms_on(cluster, node))
+
+
+def _name_state(vm: VM) -> str:
+    """Return one word for the VM's state, which is `unmanaged` if Pacemaker leaves it alone."""
+    return "unmanaged" if not vm.managed else vm.state.value
+
+
+def list_still_on_node(
+    cluster: Cluster, node: str, staying: Iterable[EvacuatedVM]
+) -> tuple[EvacuatedVM, ...]:
+    """Return those of the `staying` VMs that are still on the node, and so keep it out of
+    standby."""
+    here = {vm.id for vm in list_vms_on(cluster, node)}
+    return tuple(leaving for leaving in staying if leaving.vm in here)
+
+
+def describe_remaining(node: str, staying: Sequence[EvacuatedVM]) -> str:
+    """Say which VMs stay on the node, and why."""
+    return "; ".join(f"{each.vm} stays on {node}: {each.why}" for each in staying)
+
+
+def describe_stopped_queue(cluster: Cluster, node: str) -> str:
+    """Say which VMs are on the node after the operator has stopped the queue."""
+    here = ", ".join(vm.id for vm in list_vms_on(cluster, node))
+    return f"{STOPPED}, with {here or 'nothing'} on {node}"
+
+
+def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
+    """Return the end of a sentence, if any of these VMs still has the constraint of its move."""
+    held = [
+        vm.id for vm in cluster.vms if vm.id in targets and has_move_constraint(vm, targets[vm.id])
+    ]
+    if len(held) > 1:
+        return f"; the constraints of {', '.join(held)} remain, so that they do not move back"
+    return f"; the constraint of {held[0]} remains, so that it does not move back" if held else ""

@@ -1,0 +1,210 @@
+"""The plan of a rolling reboot: whose turn it is, who goes where and comes home, by which
+commands. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from types import MappingProxyType
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.memory import order_that_fits
+from backends.analysis.moves.placement import sort_largest_first
+from backends.model.change import Change, ChangeKind, Step
+from backends.model.change import Outcome as Reached
+from backends.model.cluster import VM, Cluster
+from backends.model.commands import constraint_commands, node_commands, power_commands
+from backends.model.overview import Row
+from backends.model.plan import Command
+from backends.model.reboot import Problem, RollingReboot
+from backends.model.replace import replace
+from backends.model.update import name_log, start_update
+from backends.operations.workflows.change.vms import start_step, stop_step
+from backends.operations.workflows.evacuation.plan import (
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+)
+
+WAY = EvacuationWay.VM_BY_VM
+_SHELL_SYNTAX = re.compile(r"&&?|\|\|?|;|^\d?[<>]")
+
+
+class Turn(Struct, frozen=True):
+    """One node: it is emptied, rebooted, and gets its VMs back."""
+
+    evacuation: EvacuationPlan
+    """Without the VMs that are shut down before."""
+    shut_down: tuple[str, ...]
+    """The VMs that are off until the node is back."""
+    commands: tuple[Command, ...]
+
+    @property
+    def node(self) -> str:
+        return self.evacuation.node
+
+
+class RollingRebootPlan(Struct, frozen=True):
+    """The turns of a rolling reboot, and all that the operator sees before confirming them."""
+
+    reboot: RollingReboot
+    """What the operator has asked for. The journal keeps it."""
+    turns: tuple[Turn, ...]
+    left_out: Mapping[str, str]
+    """Why each of these nodes is not rebooted."""
+    undecided: Mapping[str, tuple[str, ...]]
+    """For a node that is left out, the VMs for which the operator has to choose between a restart
+    and a shutdown."""
+    problems: tuple[Problem, ...] = ()
+    """What the audit and the doctor find wrong already now."""
+    marks: tuple[Command, ...] = ()
+    """Sent first: they tell everybody which nodes are going to be rebooted."""
+    later: tuple[str, ...] = ()
+    """The nodes whose turns are planned when they come: those of a rolling reboot that goes on."""
+    last: tuple[Command, ...] = ()
+    """Sent after the last turn: they take back what an earlier version has set."""
+    own_node_warnings: tuple[str, ...] = ()
+    """Say that one of the coming reboots ends vmferry itself, or may."""
+    staying: tuple[Row, ...] = ()
+    """The VMs that keep a node from being emptied, and those of that node with a chosen target."""
+    unchecked: tuple[str, ...] = ()
+    """What nobody can tell about the storage of the empty node that is rebooted next."""
+
+    @property
+    def stopped(self) -> tuple[str, ...]:
+        """The VMs whose guests are restarted or shut down."""
+        restarted = (vm for turn in self.turns for vm in turn.evacuation.interrupted(WAY))
+        return (*restarted, *(vm for turn in self.turns for vm in turn.shut_down))
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        """All commands, in their order."""
+        turns = (command for turn in self.turns for command in turn.commands)
+        return (*self.marks, *turns, *self.last)
+
+
+def why_needs_shell(command: Sequence[str]) -> str | None:
+    """Return an objection if the reboot command has shell syntax, since it runs without a shell."""
+    words = command[: command.index("-c")] if "-c" in command else command
+    for word in words:
+        if " " in word:
+            continue  # It was quoted, and so is meant as one argument.
+        if syntax := _SHELL_SYNTAX.search(word):
+            return f"no shell runs the reboot command, so `{syntax[0]}` has no effect in it"
+    return None
+
+
+def order_turns(cluster: Cluster, nodes: Collection[str], own_node: str | None) -> tuple[str, ...]:
+    """Sort the nodes by their turns. The DC comes late, so that it changes as seldom as possible.
+    Only the node that runs vmferry comes after it, because its reboot ends vmferry."""
+    return tuple(sorted(nodes, key=lambda name: (name == own_node, name == cluster.dc)))
+
+
+def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None:
+    """Return why this node cannot be emptied as it was decided; `None` if it can."""
+    for each in plan.vms:
+        fate = each.fate(WAY)
+        if fate is Outcome.STAY:
+            return f"{each.vm} stays there ({each.why})"
+        if fate is not Outcome.LIVE and each.vm not in restarted:
+            return f"{each.vm} cannot migrate live: {each.why}"
+    for load in plan.loads(WAY):
+        if load.fits is False:
+            return f"its VMs do not fit on {load.node}"
+    return None
+
+
+def without_vms(plan: EvacuationPlan, vms: Collection[str]) -> EvacuationPlan:
+    """Return the evacuation's plan without the entries of these VMs."""
+    return replace(plan, vms=tuple(each for each in plan.vms if each.vm not in vms))
+
+
+def list_turn_commands(
+    cluster: Cluster,
+    plan: EvacuationPlan,
+    reboot: RollingReboot,
+    shut_down: Sequence[VM],
+    homes: Mapping[str, str] = MappingProxyType({}),
+) -> Iterator[Command]:
+    """Yield the commands of one turn. VMs that prefer the node go home by themselves: then those
+    for their way home are left out. `homes`: where the VMs return to that are away already."""
+    for vm in shut_down:
+        yield stop_step(vm).command
+    yield from plan.commands(WAY, allow_reboot=True)
+    if reboot.update:
+        yield start_update(plan.node, reboot.update, name_log(reboot.mark, plan.node))
+    if reboot.command:
+        yield power_commands.reboot(plan.node, reboot.command)
+    yield from reboot.starts_on(plan.node)
+    yield node_commands.delete_standby(plan.node)
+    away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
+    after = _with_vms_moved(cluster, away)
+    yield from list_return_commands(
+        with_node_rebooted(after, plan.node) if reboot.command else after,
+        plan.node,
+        {**homes, **dict.fromkeys(away, plan.node)},
+        {vm.id: [start_step(vm)] for vm in shut_down},
+        plan.interrupted(WAY),
+    )
+
+
+def _with_vms_moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
+    """Return the cluster once these VMs are on their targets."""
+    vms = (
+        replace(vm, node=away[vm.id], nodes=(away[vm.id],)) if vm.id in away else vm
+        for vm in cluster.vms
+    )
+    return replace(cluster, vms=tuple(vms))
+
+
+def with_node_rebooted(cluster: Cluster, node: str) -> Cluster:
+    """Return the cluster once that node was rebooted: it has no operation history any more."""
+    vms = (
+        replace(vm, history=tuple(each for each in vm.history if each.node != node))
+        for vm in cluster.vms
+    )
+    return replace(cluster, vms=tuple(vms))
+
+
+def list_return_commands(
+    cluster: Cluster,
+    node: str,
+    homes: Mapping[str, str],
+    shut_down: Mapping[str, Sequence[Step]],
+    restarted: Collection[str],
+) -> Iterator[Command]:
+    """Yield the commands that bring the VMs home and unmark the node, once it is in service again.
+    `shut_down`: the VMs to start, each with the steps that revert its shutdown."""
+    for vm, undo in shut_down.items():
+        yield from (step.command for step in plan_start_on(vm, node, undo).steps)
+    away = dict(
+        sorted(find_vms_away(cluster, homes).items(), key=lambda each: each[0] in restarted)
+    )
+    # A VM that has made room can return only after the one that took its place.
+    alone = {*restarted, *(vm for vm, home in away.items() if home != node)}
+    for wave in order_that_fits(cluster, away) or [away]:
+        plain = {vm: home for vm, home in wave.items() if vm not in alone}
+        yield from move_commands(cluster, sort_largest_first(cluster, plain) | wave, alone=alone)
+    yield node_commands.unmark_for_reboot(node)
+
+
+def find_vms_away(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
+    """Return the homes of those VMs that run on another node."""
+    return {
+        vm.id: home
+        for vm in cluster.vms
+        if (home := homes.get(vm.id)) is not None and vm.node not in (None, home)
+    }
+
+
+def plan_start_on(vm: str, node: str, undo: Sequence[Step]) -> Change:
+    """Return the change that starts a VM on this node. `undo`: the steps that revert its
+    shutdown."""
+    steps = (
+        Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
+        *undo,
+        Step(constraint_commands.clear_move(vm, node), Reached.RUNNING),
+    )
+    return Change(ChangeKind.START, steps, vm=vm, node=node)
