@@ -14,9 +14,9 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.format import Closed
 from backends.journal.intents import BatchIntent
-from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.commands import constraint_commands, edit_marks, resource_commands
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.meaning import Verb
 from backends.model.plan import Action, Command
@@ -66,7 +66,7 @@ def pin_stops(
 ) -> tuple[Command, ...]:
     """Return the stops as one write with the pins, each for the node where its VM runs now."""
     pins = [_pin(vm) for vm in list_pinnable(cluster, pinned)]
-    return commands.together("stop", (*stops, *pins)) if pins else tuple(stops)
+    return edit_marks.together("stop", (*stops, *pins)) if pins else tuple(stops)
 
 
 def list_halfway(run: Run) -> set[str]:
@@ -161,7 +161,7 @@ def _stays(vm: VM, actions: Sequence[Action]) -> bool:
 
 async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
     """Return whether this login may write constraints and records. If not, it gets no pins."""
-    like_records = [commands.set_maintenance(vm.id) for vm in vms]
+    like_records = [resource_commands.set_maintenance(vm.id) for vm in vms]
     try:
         doubt = await backend.require_permission([*map(_pin, vms), *like_records])
     except NotPermitted:
@@ -171,10 +171,10 @@ async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
 
 def _pin(vm: VM) -> Command:
     constraint = Constraint(f"cli-prefer-{vm.id}", vm.id, vm.node, ConstraintKind.PREFER)
-    command = commands.add_constraint(constraint)
-    return commands.for_now(replace(command, purpose=f"keep {vm.id} on {vm.node}"))
+    command = constraint_commands.add_constraint(constraint)
+    return edit_marks.for_now(replace(command, purpose=f"keep {vm.id} on {vm.node}"))
 
 
 def _unpin(names: Iterable[str]) -> tuple[Command, ...]:
-    removals = (commands.delete_constraint(f"cli-prefer-{name}") for name in names)
-    return commands.together("unpin", removals)
+    removals = (constraint_commands.delete_constraint(f"cli-prefer-{name}") for name in names)
+    return edit_marks.together("unpin", removals)

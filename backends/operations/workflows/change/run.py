@@ -16,7 +16,7 @@ from backends.journal.format import End
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent, list_changes
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, Failure
-from backends.model.commands import together
+from backends.model.commands.edit_marks import together
 from backends.model.effects import meta_changed_by
 from backends.model.errors import (
     CommandFailed,

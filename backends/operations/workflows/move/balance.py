@@ -33,9 +33,9 @@ async def propose_balance(context: Context) -> MoveProposal | NoBalance:
     not known whether the nodes are even."""
     cluster = context.backend.cluster
     if is_even(cluster):
-        if unknown := [
-            n.name for n in cluster.nodes if n.can_host and free_memory_bytes(n) is None
-        ]:
+        hosts = [node for node in cluster.nodes if node.can_host]
+        unknown = [node.name for node in hosts if free_memory_bytes(node) is None]
+        if unknown:
             raise Refused(f"the free memory of {all_of(unknown)} is not known")
         return NoBalance("the nodes are balanced well enough")
     context = await with_report(context)
@@ -44,7 +44,8 @@ async def propose_balance(context: Context) -> MoveProposal | NoBalance:
         return explain_imbalance(cluster, obstacles)
     waiting = find_waiting(cluster, {each.vms[0]: each.node for each in verdicts})
     order = Remark(f"The earlier moves make room for {some_of(sorted(waiting))}.")
-    options, effects = MoveOptions(waiting=waiting, are_optional=True), [order] if waiting else []
+    options = MoveOptions(waiting=waiting, are_optional=True)
+    effects = [order] if waiting else []
     return await propose_moves(context, "Balance the nodes", verdicts, options, effects)
 
 
@@ -75,6 +76,7 @@ class _EvenLoad(Goal):
         self.obstacles: dict[str, NoBalance] = {}
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
+        """Choose the targets that even out the nodes, without risky migrations."""
         pages = (self._context.report or Report(())).huge_pages
         while True:
             allowed = {
@@ -94,6 +96,7 @@ class _EvenLoad(Goal):
         return {vm: _with_room(each) if vm in waiting else each for vm, each in found.items()}
 
     async def reject_each(self, targets: Targets) -> Mapping[str, str]:
+        """Return the VMs whose moves would be more than a plain live migration, and why."""
         rejected = {}
         for vm, verdict in (await self.preview(targets)).items():
             advised = advise(self._context, verdict)
@@ -106,6 +109,7 @@ class _EvenLoad(Goal):
         return rejected
 
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Name the first action that is not one of the planned migrations."""
         for action in actions:
             if (action.kind, action.target) != (ActionKind.MIGRATE, targets.get(action.resource)):
                 return f"Pacemaker would also {action}"

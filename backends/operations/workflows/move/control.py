@@ -34,31 +34,33 @@ class QueueControl:
         self.changed = asyncio.Event()
         self._aborting: set[str] = set()
         """VMs whose running moves the operator aborts."""
-        self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
+        self._state = QueueState(self._make_items(moves), limit or at_once(backend.cluster))
         self.states: Latest[QueueState] = Latest()
         self._publish()
 
     @property
     def state(self) -> QueueState:
+        """Return the moves of the queue, and how far each has come."""
         return self._state
 
     @property
     def takes_more(self) -> bool:
+        """Return whether moves may still be appended."""
         return not self._has_ended and self._state.stopped is None
 
     def pause(self) -> None:
         """Begin no more moves for now. Running ones continue."""
-        self._change(replace(self._state, paused=True))
+        self._set_state(replace(self._state, paused=True))
 
     def resume(self) -> None:
         """Continue after a pause."""
-        self._change(replace(self._state, paused=False))
+        self._set_state(replace(self._state, paused=False))
 
     def expect_abort(self, vm: str) -> bool:
-        """The operator aborts the running move of this VM: that does not stop the others.
+        """Note that the operator aborts the move of this VM, and return whether others wait.
 
-        They are paused, because nothing may begin before the VM is out of maintenance again; call
-        `resume` then. Returns whether any others wait.
+        Those are paused, because nothing may begin before the VM is out of maintenance again. Call
+        `resume` then.
         """
         running = {item.vm: item for item in self._state.having(ItemState.RUNNING)}
         if vm not in running:
@@ -66,14 +68,14 @@ class QueueControl:
                 self.remove(vm)
             return False
         self._aborting.add(vm)
-        self._put(replace(running[vm], text=ABORTING, migration=None))
-        if self._over or self._state.paused:
+        self._update_item(replace(running[vm], text=ABORTING, migration=None))
+        if self._has_nothing_to_begin or self._state.paused:
             return False
         self.pause()
         return True
 
     def abort_failed(self, vm: str) -> None:
-        """The move of this VM goes on, and is reported again. The others stay paused."""
+        """Note that the move of this VM goes on, and report it again. The others stay paused."""
         self._aborting.discard(vm)
 
     def stop(self) -> None:
@@ -83,45 +85,49 @@ class QueueControl:
 
     def move_up(self, vm: str) -> None:
         """Let a waiting VM begin before the one that waits above it."""
-        self._change(self._state.with_earlier(vm))
+        self._set_state(self._state.with_earlier(vm))
 
     def set_limit(self, limit: int) -> None:
         """Set how many VMs may leave or enter a node at once. Running moves are not affected."""
-        self._change(replace(self._state, limit=max(1, limit)))
+        self._set_state(replace(self._state, limit=max(1, limit)))
 
     def remove(self, vm: str) -> None:
         """Remove a waiting VM from the queue."""
-        self._change(self._state.without(vm))
+        self._set_state(self._state.without(vm))
 
     def _append(self, moves: Sequence[Move]) -> None:
+        """Add moves at the end. Raises `Refused` if the queue has ended or already has the VM."""
         if not self.takes_more:
             raise Refused("the queue has ended")
-        new = self._items(moves)
+        new = self._make_items(moves)
         names = {item.vm for item in new}
         for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
             if item.vm in names:
                 raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
         kept = tuple(item for item in self._state.items if item.vm not in names)
-        self._change(replace(self._state, items=(*kept, *new)))
+        self._set_state(replace(self._state, items=(*kept, *new)))
 
-    def _items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
+    def _make_items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
+        """Return a queue item for each move. Raises `Refused` if a VM is given twice."""
         cluster, now = self._backend.cluster, time.time()
-        items = tuple(_item(cluster.vm(move.vm), move, now) for move in moves)
+        items = tuple(_make_item(cluster.vm(move.vm), move, now) for move in moves)
         if len({item.vm for item in items}) < len(items):
             raise Refused("a VM cannot be moved to two nodes at once", fix="name it once")
         return items
 
     @property
-    def _over(self) -> bool:
+    def _has_nothing_to_begin(self) -> bool:
+        """Return whether no move waits any more, or the queue has been stopped."""
         waits = self._state.having(ItemState.QUEUED)
         return not waits or self._state.stopped is not None
 
     @property
     def _is_held_up(self) -> bool:
+        """Return whether the queue is paused or stopped."""
         return self._state.paused or self._state.stopped is not None
 
-    def _waits(self, vm: str) -> bool:
-        """Whether the VM has not been removed from the queue meanwhile."""
+    def _is_pending(self, vm: str) -> bool:
+        """Return whether the move of this VM is still queued or running."""
         ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
         return any(item.vm == vm for item in ahead)
 
@@ -133,35 +139,43 @@ class QueueControl:
         now = self._state.item(progress.vm)
         migration = progress.migration or now.migration
         rate = (migration and migration.rate_bytes_per_s) or now.rate_bytes_per_s
-        self._put(replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate))
+        self._update_item(
+            replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate)
+        )
 
     def _halt(self, why: str) -> None:
+        """Stop the queue for this reason, and skip the moves that wait."""
         stopped = replace(self._state, stopped=self._state.stopped or why)
-        self._change(stopped.with_none_waiting(why))
+        self._set_state(stopped.with_none_waiting(why))
 
-    def _end(self, vm: str, state: ItemState, text: str) -> None:
+    def _end_item(self, vm: str, state: ItemState, text: str) -> None:
+        """Give the move of this VM its final state and text."""
         ended_at = self._backend.cluster.taken_at
         item = replace(
             self._state.item(vm), state=state, text=text, migration=None, ended_at=ended_at
         )
-        self._put(item)
+        self._update_item(item)
 
-    def _put(self, item: QueueItem) -> None:
+    def _update_item(self, item: QueueItem) -> None:
+        """Replace the item of its VM, and publish that without waking the queue."""
         self._state = self._state.with_item(item)
         self._publish()
 
-    def _change(self, state: QueueState) -> None:
+    def _set_state(self, state: QueueState) -> None:
+        """Publish a new state, and wake whatever waits for a change of the queue."""
         self._state = state
         self._publish()
         self.changed.set()
 
     def _publish(self) -> None:
+        """Estimate the remaining time again, and pass the state to the front ends."""
         going = [item for item in self._state.items if item.vm not in self._aborting]
         self._state = replace(self._state, eta_s=eta_s(going, self._state.limit))
         self.states.publish(self._state)
 
 
-def _item(vm: VM | None, move: Move, now: float) -> QueueItem:
+def _make_item(vm: VM | None, move: Move, now: float) -> QueueItem:
+    """Return the queue item of a move, with the present node and size of its VM."""
     if vm is None:  # It was deleted while the plan was open, and is skipped in its turn.
         return QueueItem(move, None, queued_at=now)
     return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes, queued_at=now)

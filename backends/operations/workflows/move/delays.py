@@ -27,6 +27,7 @@ class Patience:
 
     @property
     def has_run_out(self) -> bool:
+        """Return whether the operation has waited long enough for busy guests."""
         return self._end is not None and time.monotonic() >= self._end
 
     def announce(self, busy: GuestBusy) -> str:
@@ -64,7 +65,8 @@ def find_restart(cluster: Cluster, name: str) -> GuestBusy | None:
 
 
 async def is_still_busy(backend: Backend, item: QueueItem, busy: GuestBusy) -> bool:
-    """Ask about the guest that has postponed this move: its own, or one that moves along."""
+    """Return whether the guest that has postponed this move still restarts or has a job. It may be
+    one that moves along."""
     if find_restart(backend.cluster, busy.vm) is not None:
         return True
     migration = Action(ActionKind.MIGRATE, busy.vm, target=item.move.node)

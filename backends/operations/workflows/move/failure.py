@@ -15,14 +15,14 @@ from backends.model.keys import own_key
 from backends.model.text import some_of
 
 
-def failed_move(
+def explain_failed_move(
     before: Cluster,
     cluster: Cluster,
     intent: MoveIntent,
     end: MoveOutcome,
     beside: Sequence[str] = (),
 ) -> WorkflowFailed:
-    """The error that says where the VM is now, what became of its guest, and what to do next.
+    """Return an error that says where the VM is, what became of its guest, and what to do next.
 
     `before`: the cluster when the move was sent. `beside`: other VMs whose copies have failed.
     """
@@ -62,27 +62,36 @@ def failed_move(
         case MoveOutcome.FORGOTTEN:
             what = f"{now}, and was not restarted; {end.value}"
             fix = "nothing needs cleaning up; move it again"
-        case MoveOutcome.CALLED_OFF if vm is not None and vm.node not in (None, intent.source):
-            what = f"somebody else has moved it since: {now}"
-            fix = "nothing is left to do"
-        case MoveOutcome.CALLED_OFF if beside:
-            what = f"the move was called off, since {some_of(beside)} had to go first: {now}"
-            fix = f"`vmferry why {beside[0]}` shows the cause"
         case MoveOutcome.CALLED_OFF:
-            cause = why_closed(cluster, vm, intent.target) if vm is not None else None
-            what = f"the move was called off{f', since {cause}' if cause else ''}: {now}"
-            fix = "nothing is left to do"
+            what, fix = _explain_call_off(cluster, intent, beside, now)
         case MoveOutcome.IGNORED:
             what = f"Pacemaker did nothing more for the move: {now}"
             fix = f"`vmferry move {intent.vm} {intent.target} --dry-run` shows what prevents it"
         case _:
             what = f"the move {end.value}: {now}"
             fix = f"{why}; its constraint was removed"
-    return WorkflowFailed(what + _fencing_text(before, cluster, intent), fix=fix)
+    return WorkflowFailed(what + _describe_fencing(before, cluster, intent), fix=fix)
 
 
-def _fencing_text(before: Cluster, cluster: Cluster, intent: MoveIntent) -> str:
-    """Which other guests were killed by a fencing of the source: a stop that fails leads to one."""
+def _explain_call_off(
+    cluster: Cluster, intent: MoveIntent, beside: Sequence[str], state: str
+) -> tuple[str, str]:
+    """Return why Pacemaker has dropped a move, and what to do. `state` describes the VM."""
+    vm = cluster.vm(intent.vm)
+    if vm is not None and vm.node not in (None, intent.source):
+        return f"somebody else has moved it since: {state}", "nothing is left to do"
+    if beside:
+        what = f"the move was called off, since {some_of(beside)} had to go first: {state}"
+        return what, f"`vmferry why {beside[0]}` shows the cause"
+    what = "the move was called off"
+    if vm is not None and (cause := why_closed(cluster, vm, intent.target)):
+        what += f", since {cause}"
+    return f"{what}: {state}", "nothing is left to do"
+
+
+def _describe_fencing(before: Cluster, cluster: Cluster, intent: MoveIntent) -> str:
+    """Say whether the source was fenced during the move, as after a failed stop, and which other
+    guests that has killed."""
     fenced = list_new_fencings(before.fencing, cluster.fencing)
     if not any(f.node == intent.source and f.status == "success" for f in fenced):
         return ""

@@ -43,13 +43,17 @@ class Queue(Protocol):
     def still_wants(self, waiting: Sequence[str]) -> bool:
         """Return whether these VMs are still to begin next, as they were sent."""
 
-    def on_begin(self, vm: str) -> None: ...
+    def on_begin(self, vm: str) -> None:
+        """Note that the migration of this VM has begun."""
 
-    def on_arrival(self, vm: str) -> None: ...
+    def on_arrival(self, vm: str) -> None:
+        """Note that this VM has arrived on its target."""
 
-    def on_recall(self, vm: str) -> None: ...
+    def on_recall(self, vm: str) -> None:
+        """Note that the waiting move of this VM was taken out of the CIB again."""
 
-    async def on_failure(self, vm: str, error: VmferryError) -> None: ...
+    async def on_failure(self, vm: str, error: VmferryError) -> None:
+        """Note that the move of this VM has ended with an error."""
 
 
 class SentMoves:
@@ -67,11 +71,17 @@ class SentMoves:
         self._moves = {move.vm: move for _, move in parts}
         self._run = parts[0][0]
         self._waiting = [*waiting]
+        """The VMs whose migrations Pacemaker has not begun yet."""
         self._followers: dict[str, asyncio.Task[None]] = {}
+        """For each VM, the task that waits for the end of its move."""
         self._arrived: list[EndedMove] = []
+        """The moves that have ended as planned, and are cleared together."""
         self._announced: set[str] = set()
+        """The VMs whose arrival has been reported."""
         self._recalled: list[str] = []
+        """The VMs that were given back to the queue."""
         self._held: list[str] = []
+        """The VMs that the recall puts into maintenance mode."""
         self._recalling: asyncio.Task[None] | None = None
 
     @asynccontextmanager
@@ -96,7 +106,8 @@ class SentMoves:
             self._recalling = asyncio.create_task(self._recall())
             await asyncio.shield(self._recalling)
             # Following a VM that is still held finishes its guard.
-            self._start_following(sorted(self._moves.keys() - self._followers - {*self._recalled}))
+            unfollowed = set(self._moves).difference(self._followers, self._recalled)
+            self._start_following(sorted(unfollowed))
         await asyncio.gather(*self._followers.values())
         await self._clear()
 
@@ -109,14 +120,18 @@ class SentMoves:
     # Moves that run
 
     def _start_following(self, vms: Iterable[str]) -> None:
+        """Start a task for each of these VMs that waits for the end of its move."""
         for vm in vms:
             self._followers[vm] = asyncio.create_task(self._follow_one(vm))
             self._followers[vm].add_done_callback(lambda _: self._queue.changed.set())
 
     async def _follow_one(self, vm: str) -> None:
+        """Wait for the end of one move. Finish it at once if it went wrong, and otherwise leave it
+        to be cleared with the others."""
         move = self._moves[vm]
 
         def is_waiting(cluster: Cluster) -> bool:
+            """Return whether this move still waits for a free slot."""
             return vm in self._waiting and not recall.has_begun(cluster, move)
 
         try:
@@ -129,30 +144,34 @@ class SentMoves:
         if vm in self._held:
             ended = ended.without_blame()
         if not ended.is_as_planned:
-            await self._finish(ended)
+            await self._finish_one(ended)
             return
         self._arrived.append(ended)
         # The last arrival is announced when its constraint is gone too.
-        if sum(not each.done() for each in self._followers.values()) > 1:
-            self._announce(ended)
+        unfinished = [task for task in self._followers.values() if not task.done()]
+        if len(unfinished) > 1:
+            self._announce_once(ended)
 
-    def _announce(self, ended: EndedMove) -> None:
+    def _announce_once(self, ended: EndedMove) -> None:
+        """Tell the operator and the queue of an arrival, unless they know of it."""
         if ended.vm.id not in self._announced:
             self._announced.add(ended.vm.id)
             announce_arrival(ended)
             self._queue.on_arrival(ended.vm.id)
 
-    async def _finish(self, ended: EndedMove) -> None:
+    async def _finish_one(self, ended: EndedMove) -> None:
+        """Remove the constraint of one move, and tell the queue how it has ended."""
         try:
             await finish_move(ended)
         except VmferryError as error:
             await self._queue.on_failure(ended.vm.id, error)
         else:
-            self._announce(ended)
+            self._announce_once(ended)
 
     # Moves that wait
 
     def _note_begun(self, cluster: Cluster) -> None:
+        """Tell the queue which of the waiting migrations Pacemaker has begun."""
         for vm in [*self._waiting]:
             if recall.has_begun(cluster, self._moves[vm]):
                 self._waiting.remove(vm)
@@ -162,27 +181,30 @@ class SentMoves:
     async def _watch_waiting(self) -> None:
         """Return when all waiting moves have begun, or the rest has to be recalled."""
         backend = self._run.backend
-        asked_about, busy_at = _read_inputs(backend.cluster), time.monotonic()
+        asked_about = _read_inputs(backend.cluster)
+        busy_at = time.monotonic()
         with self._run.supervisor.observing(self._note_begun):
             while True:
                 cluster = backend.cluster
                 self._note_begun(cluster)
                 self._queue.changed.clear()
-                if not self._waiting or not self._may_go_on(cluster):
+                if not self._waiting or not self._may_keep_waiting(cluster):
                     return
                 if is_busy(cluster) or cluster.stale_pacemaker():
                     busy_at = time.monotonic()
                 is_stalled = time.monotonic() > busy_at + backend.limit_s(_STALLED_AFTER_S)
                 if is_stalled:
                     return
-                if (inputs := _read_inputs(cluster)) != asked_about:
+                inputs = _read_inputs(cluster)
+                if inputs != asked_about:
                     asked_about = inputs
                     waiting = [self._moves[vm] for vm in self._waiting]
                     if not await recall.are_still_live(backend, waiting):
                         return
                 await self._queue.changed.wait()
 
-    def _may_go_on(self, cluster: Cluster) -> bool:
+    def _may_keep_waiting(self, cluster: Cluster) -> bool:
+        """Return whether the waiting moves may stay in the CIB, or else have to be recalled."""
         if not self._queue.still_wants(self._waiting):
             return False
         for name in self._waiting:
@@ -212,8 +234,10 @@ class SentMoves:
                 self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
 
     async def _recall_before_leaving(self) -> None:
-        """Recall without a guard, whose probe would wait for all other copies."""
-        tell, moves = self._run.report, [self._moves[vm] for vm in self._waiting]
+        """Take back the waiting moves of a cancelled operation. This uses no guard, whose probe
+        would wait for all other copies."""
+        tell = self._run.report
+        moves = [self._moves[vm] for vm in self._waiting]
         self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
         try:
             with suppress(VmferryError, TimeoutError):
@@ -228,16 +252,20 @@ class SentMoves:
                     tell(note(vm, text))
 
     async def _withdraw(self, vms: Sequence[str]) -> None:
-        run, moves = self._join_runs(vms).allowing(()), [self._moves[vm] for vm in vms]
+        """Hold these VMs and remove their constraints. If that fails, treat their moves as begun,
+        so that each is followed by itself."""
+        run = self._join_runs(vms).allowing(())
+        moves = [self._moves[vm] for vm in vms]
         try:
             await recall.hold_waiting(run, moves)
             await recall.release_waiting(run, moves)
         except VmferryError as error:
             what = f"the moves of {some_of(vms)} are called off one by one"
             run.report(note("", with_reason(what, error.text)))
-            for vm in filter(self._waiting.__contains__, vms):
-                self._waiting.remove(vm)
-                self._queue.on_begin(vm)
+            for vm in vms:
+                if vm in self._waiting:
+                    self._waiting.remove(vm)
+                    self._queue.on_begin(vm)
 
     # The end
 
@@ -250,10 +278,12 @@ class SentMoves:
             with suppress(Refused):
                 await clear_moves(self._join_runs(open_entries), moves)
         for ended in self._arrived:
-            await self._finish(ended)
+            await self._finish_one(ended)
         for move in recalled:
+            # The recall has already closed the entry of a held VM.
+            with_open_entry = [] if move.vm in self._held else [move.vm]
             try:
-                await clear_moves(self._join_runs({move.vm} - {*self._held}), [move])
+                await clear_moves(self._join_runs(with_open_entry), [move])
             except Refused as error:
                 what = with_reason(f"the constraint of {move.vm} remains", error.what)
                 fix = f"vmferry clear {move.vm} shows what would happen without it"

@@ -35,19 +35,22 @@ class InPlace(Struct, frozen=True):
     vms: tuple[str, ...] = ()
     node: str = ""
     keep: bool = False
+    """Whether they get a lasting preference for the node."""
     protect: bool = False
+    """Whether they get `on-fail=block`."""
 
     def list_commands(self, cluster: Cluster) -> list[Command]:
         """List the edits that are still missing. Raises `Refused` if one cannot be made."""
         edits: list[Command] = []
         for name in self.vms:
             if self.keep:
-                edits += _prefer(cluster, require_vm(cluster, name), self.node)
+                edits += _plan_preference(cluster, require_vm(cluster, name), self.node)
             if self.protect:
-                edits += _protect(require_vm(cluster, name))
+                edits += _plan_protection(require_vm(cluster, name))
         return edits
 
     def describe(self, cluster: Cluster) -> list[Remark]:
+        """Return a line for the plan about each edit that is still missing."""
         return [Remark(f"vmferry will {each.purpose}") for each in self.list_commands(cluster)]
 
 
@@ -59,7 +62,8 @@ def rests_on(cluster: Cluster, name: str, node: str) -> bool:
     return vm.state in (VMState.RUNNING, VMState.PAUSED) and not cluster.migration(name)
 
 
-def _prefer(cluster: Cluster, vm: VM, node: str) -> list[Command]:
+def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
+    """Return the edit that keeps the VM on its node, unless it has that. Raises `Refused`."""
     if not rests_on(cluster, vm.id, node):  # The preference would move it, and no plan says so.
         raise Refused(f"{vm.id} no longer runs on {node}", fix="repeat the command")
     if is_preferred_on(vm, node):
@@ -75,7 +79,8 @@ def _prefer(cluster: Cluster, vm: VM, node: str) -> list[Command]:
     return [edit_marks.permanent(command)]
 
 
-def _protect(vm: VM) -> Sequence[Command]:
+def _plan_protection(vm: VM) -> Sequence[Command]:
+    """Return the edits that set `on-fail=block`, unless the VM has that. Raises `Refused`."""
     edits = protections([vm])
     if not edits and not vm.blocks_on_failure:
         raise Refused(f"on-fail=block cannot be set on the operations of {vm.id}")

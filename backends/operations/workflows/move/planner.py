@@ -55,13 +55,17 @@ class FixedTargets(Goal):
         self._objection = objection
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
+        """Return those of the given targets that are still allowed."""
         return {vm: node for vm, node in self._targets.items() if is_allowed(vm, node)}
 
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Return the caller's objection to these actions, if any."""
         return self._objection(actions)
 
 
 class AcceptedMoves(Struct, frozen=True):
+    """The moves that both a goal and the scheduler accept."""
+
     targets: Targets
     """The largest VM comes first, so that the small ones migrate beside it."""
     actions: tuple[Action, ...]
@@ -88,6 +92,7 @@ class MovePlanner:
         rounds = 0
 
         def is_allowed(vm: str, node: str) -> bool:
+            """Return whether this round may place the VM on this node."""
             if (vm, node) in rejected:
                 return False
             return rounds < _OPEN_ROUNDS or (vm, node) in passed
@@ -136,7 +141,8 @@ class MovePlanner:
         """Find the moves that cause an objection. The scheduler's actions do not name a cause."""
         accepted: dict[str, str] = {}
 
-        async def judge(vms: Sequence[str]) -> dict[str, str]:
+        async def accept_or_split(vms: Sequence[str]) -> dict[str, str]:
+            """Accept these moves together, or else try each half. Return the rejected, and why."""
             tried = accepted | {vm: targets[vm] for vm in vms}
             actions = await self.predict(tried)
             why = goal.why_not_together(tried, actions)
@@ -146,9 +152,9 @@ class MovePlanner:
             if len(vms) <= 1:
                 return dict.fromkeys(vms, why or _NOT_AS_PLANNED)
             half = len(vms) // 2
-            return await judge(vms[:half]) | await judge(vms[half:])
+            return await accept_or_split(vms[:half]) | await accept_or_split(vms[half:])
 
-        return await judge([*targets])
+        return await accept_or_split([*targets])
 
 
 def list_arrivals(actions: Sequence[Action]) -> dict[str, str]:
@@ -157,10 +163,12 @@ def list_arrivals(actions: Sequence[Action]) -> dict[str, str]:
 
 
 def _list_unmoved(targets: Targets, actions: Sequence[Action]) -> list[str]:
+    """Return the VMs that these actions do not migrate live to their targets."""
     arrivals = list_arrivals(actions)
     return [vm for vm, node in targets.items() if arrivals.get(vm) != node]
 
 
 def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
+    """Name the guests that these actions would stop, if any."""
     stopped = stopped_guests(cluster, actions)
     return f"its move would stop {all_of(stopped)}" if stopped else None

@@ -46,11 +46,11 @@ from backends.operations.workflows.move.waves import Advice, Wave, has_room, pla
 QUIET = "waits until no other migration is running"
 
 SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
-"""What surrounds moves that were confirmed together."""
+"""Opens the `Run` for moves that were confirmed together, and checks the guests when it ends."""
 
 
 def within(run: Run) -> SafePath:
-    """For moves that are part of an operation that has already begun."""
+    """Return the `SafePath` for moves that are part of an operation that has already begun."""
     return lambda report: nullcontext(replace(run, report=report))
 
 
@@ -80,7 +80,7 @@ class MoveQueue(QueueControl):
         self._advised = advised
         self._report: ProgressCallback = lambda _: None
         self._error: VmferryError | None = None
-        self._proof: asyncio.Task[None] | None = None
+        self._guest_check: asyncio.Task[None] | None = None
         """The closing check of the last wave."""
         self._busy: dict[str, GuestBusy] = {}
         """Why each postponed move waits."""
@@ -102,7 +102,7 @@ class MoveQueue(QueueControl):
         """
         self._report = report
         try:
-            while not self._over:
+            while not self._has_nothing_to_begin:
                 waiting = self._state.ready or self._state.having(ItemState.QUEUED)
                 path = self._paths[waiting[0].vm]
                 async with path(report) as run:
@@ -114,9 +114,9 @@ class MoveQueue(QueueControl):
         finally:
             self._has_ended = True
             self.states.close()
-        if aborted := [
-            item.vm for item in self._state.having(ItemState.SKIPPED) if item.vm in self._aborting
-        ]:
+        skipped = self._state.having(ItemState.SKIPPED)
+        aborted = [item.vm for item in skipped if item.vm in self._aborting]
+        if aborted:
             arrived = len(self._state.having(ItemState.DONE))
             text = f"{arrived} moved; aborted: {', '.join(sorted(aborted))}"
             report(Progress("", Stage.DONE, text))
@@ -133,20 +133,20 @@ class MoveQueue(QueueControl):
     async def _run_waves(self, run: Run, path: SafePath) -> None:
         """Carry out moves until the next one was confirmed separately."""
         try:
-            while not self._over:
+            while not self._has_nothing_to_begin:
                 self.changed.clear()
                 if not self._state.ready and not self._state.paused:
                     await self._wait_for_postponed(run)
                 elif not self._state.wave():
                     await self.changed.wait()
                 elif wave := self._list_ready(path):
-                    self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
-                    await self._carry_out(run, wave)
+                    self._update_item(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
+                    await self._run_wave(run, wave)
                 else:
                     break
-            await self._wait_for_proof()
+            await self._wait_for_guest_check()
         finally:
-            await cancel(*filter(None, [self._proof]))
+            await cancel(*filter(None, [self._guest_check]))
         if self._error is not None:
             raise self._error
 
@@ -161,37 +161,38 @@ class MoveQueue(QueueControl):
                 continue
             busy = self._busy[item.vm]
             is_busy = await is_still_busy(self._backend, item, busy)
-            if not self._waits(item.vm):
+            if not self._is_pending(item.vm):
                 continue  # The operator has removed it, or stopped the queue.
             text = self._patience.announce(busy)
             if not is_busy:
-                self._put(replace(item, is_postponed=False, text=""))
+                self._update_item(replace(item, is_postponed=False, text=""))
             elif self._patience.has_run_out:
                 self._refuse(item.vm, busy)
             elif text != item.text:
-                self._put(replace(item, text=text))
+                self._update_item(replace(item, text=text))
                 run.about(item.vm).say(Stage.PREPARING, text)
-        if not self._over and not self._state.ready:
+        if not self._has_nothing_to_begin and not self._state.ready:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changed.wait(), ASK_EVERY_S)
 
-    def _put_back(self) -> None:
-        """Queue the moves of a write that was not made again."""
+    def _requeue_unsent(self) -> None:
+        """Return the moves to the queue whose write was not made."""
         for item in self._state.having(ItemState.RUNNING):
-            self._put(replace(item, state=ItemState.QUEUED, text=""))
-        self._forget_sending()
+            self._update_item(replace(item, state=ItemState.QUEUED, text=""))
+        self._unmark_sent()
         if self._state.stopped is not None:
             self._halt(self._state.stopped)
 
-    def _forget_sending(self) -> None:
+    def _unmark_sent(self) -> None:
+        """Mark the waiting moves as no longer being in the CIB."""
         for item in self._state.having(ItemState.QUEUED):
             if item.is_sent:
                 self.on_recall(item.vm)
 
     def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
         """Put back a wave that was not sent, and postpone or drop the move that was refused."""
-        self._put_back()
-        waiting = [item.vm for item in wave if self._waits(item.vm)]
+        self._requeue_unsent()
+        waiting = [item.vm for item in wave if self._is_pending(item.vm)]
         if not waiting:
             return
         if not isinstance(refusal, MoveRefused):  # The next move would fare no better.
@@ -202,7 +203,7 @@ class MoveQueue(QueueControl):
         vm = refusal.vm if refusal.vm in waiting else waiting[0]
         if isinstance(refusal, GuestBusy) and not self._patience.has_run_out:
             self._busy[vm] = refusal
-            self._put(replace(self._state.item(vm), is_postponed=True, text=refusal.what))
+            self._update_item(replace(self._state.item(vm), is_postponed=True, text=refusal.what))
             if self._state.ready:
                 self._report(note(vm, f"{refusal.what}; the others go first"))
         else:
@@ -211,71 +212,93 @@ class MoveQueue(QueueControl):
             self._halt(self._state.stopped)
 
     def _refuse(self, vm: str, refusal: Refused) -> None:
+        """Skip the move of this VM, and keep the refusal for the last line."""
         self._refusals.append(refusal)
         self._skip(vm, refusal.what)
 
     def _skip(self, vm: str, why: str) -> None:
-        self._end(vm, ItemState.SKIPPED, why)
+        """Leave this VM where it is, and tell the operator why."""
+        self._end_item(vm, ItemState.SKIPPED, why)
         if len(self._state.items) > 1:  # Otherwise the last line says it.
             self._report(note(vm, f"{vm} is skipped, because {why}"))
 
-    async def _carry_out(self, run: Run, wave: Sequence[QueueItem]) -> None:
+    async def _run_wave(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
         try:
-            plans = await self._plan_during_proof(run, wave)
-            if plans is None and not self._is_held_up:
-                await run.about(wave[0].vm).wait_for_migrations()
-            if await self._wait_for_companions(run):
-                plans = None
-            if self._is_held_up:
-                if self._waits(wave[0].vm):
-                    self._put(wave[0])
-                if self._state.stopped is not None:
-                    self._change(self._state.with_none_waiting(self._state.stopped))
-                return
-            if plans is None and wave[0].move.waits_for_room:
-                await run.until(partial(has_room, wave[0]), within_s=MEASURED_WITHIN_S)
-            plans = plans or await self._plans(run, wave)
-            if plans.turns and not self._is_next(plans.vms):
-                self._put_back()  # The operator has changed the queue meanwhile.
-            elif going := [plan for plan in plans.plans if self._waits(*plan.vms)]:
-                await self._move(run, replace(plans, plans=going))
+            planned = await self._prepare_wave(run, wave)
+            if planned is not None:
+                await self._move(run, planned)
         except Refused as error:
             self._set_aside(wave, error)
         except VmferryError as error:
-            if not (running := self._state.having(ItemState.RUNNING)):
+            running = self._state.having(ItemState.RUNNING)
+            if not running:
                 self._fail_check(error)
             for item in running:
-                self._fail(item.vm, error)
-            self._forget_sending()
+                self._fail_move(item.vm, error)
+            self._unmark_sent()
 
-    def _is_next(self, vms: Sequence[str]) -> bool:
+    async def _prepare_wave(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
+        """Wait until the next write may be made, and return its plans. Return `None` if the queue
+        no longer wants these moves by then."""
+        first = items[0]
+        wave = await self._plan_during_guest_check(run, items)
+        if wave is None and not self._is_held_up:
+            await run.about(first.vm).wait_for_migrations()
+        if await self._wait_for_companions(run):
+            wave = None  # A rescue has changed the cluster since these plans were made.
+        if self._is_held_up:
+            if self._is_pending(first.vm):
+                self._update_item(first)  # It was shown as running, and is queued again.
+            if self._state.stopped is not None:
+                self._set_state(self._state.with_none_waiting(self._state.stopped))
+            return None
+        if wave is None:
+            if first.move.waits_for_room:
+                await run.until(partial(has_room, first), within_s=MEASURED_WITHIN_S)
+            wave = await self._plan_wave(run, items)
+        if wave.turns and not self._may_begin_next(wave.vms):
+            self._requeue_unsent()  # The operator has changed the queue meanwhile.
+            return None
+        wanted = [plan for plan in wave.plans if self._is_pending(*plan.vms)]
+        if not wanted:
+            return None
+        return replace(wave, plans=wanted)
+
+    def _may_begin_next(self, vms: Sequence[str]) -> bool:
+        """Return whether these VMs are still at the front of a queue that is not held up."""
         ahead = self._state.having(ItemState.RUNNING) + self._state.ready
         return {item.vm for item in ahead[: len(vms)]} == {*vms} and not self._is_held_up
 
-    async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> Wave | None:
-        """Returns when the proof has ended. `None` unless there are plans for the present state."""
-        plans = None
-        if self._proof is not None and not self._proof.done() and has_no_migration(run.cluster):
-            with suppress(VmferryError):  # the cluster may not have settled yet
-                plans = await self._plans(run, wave)
-        await self._wait_for_proof()
-        version = run.cluster.version
-        if plans is None or any(each.verdict.version != version for each in plans.plans):
+    async def _plan_during_guest_check(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
+        """Plan the next wave while the guests of the last are checked, and wait for that check.
+        Return `None` unless there are plans for the present state."""
+        wave = None
+        is_checking = self._guest_check is not None and not self._guest_check.done()
+        if is_checking and has_no_migration(run.cluster):
+            with suppress(VmferryError):  # The cluster may not have settled yet.
+                wave = await self._plan_wave(run, items)
+        await self._wait_for_guest_check()
+        if wave is None or not wave.plans:
             return None
-        return plans if plans.plans else None
+        if any(plan.verdict.version != run.cluster.version for plan in wave.plans):
+            return None
+        return wave
 
-    async def _prove(self, check: AsyncExitStack) -> None:
+    async def _finish_guest_check(self, check: AsyncExitStack) -> None:
+        """Complete the check of a wave's guests, and stop the queue if it fails."""
         try:
             await check.aclose()
         except VmferryError as error:
             self._fail_check(error)
 
-    async def _wait_for_proof(self) -> None:
-        if self._proof is not None:
-            await self._proof
+    async def _wait_for_guest_check(self) -> None:
+        """Wait until the guests of the previous wave have been checked."""
+        if self._guest_check is not None:
+            await self._guest_check
 
     def _fail_check(self, error: VmferryError) -> None:
+        """Stop the queue for an error that belongs to no single move."""
         self._error = self._error or error
         self._halt("the check of the guests has failed")
 
@@ -283,7 +306,8 @@ class MoveQueue(QueueControl):
         """Carry out one write, and begin the check of its guests. After the last write, that is the
         closing check of the operation."""
         ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
-        if len(wave.plans) == len(ahead) and not wave.turns:
+        is_last_write = len(wave.plans) == len(ahead) and not wave.turns
+        if is_last_write:
             await self._send_and_follow(run, wave)
             return
         consented = [vm for item in self._state.items for vm in item.move.reboots]
@@ -293,13 +317,14 @@ class MoveQueue(QueueControl):
         async with AsyncExitStack() as stack:
             await stack.enter_async_context(check.watching())
             await self._send_and_follow(run, wave)
-            if wave.turns and self._over:
-                check.waive()
-            self._proof = asyncio.create_task(self._prove(stack.pop_all()))
+            if wave.turns and self._has_nothing_to_begin:
+                check.waive()  # Nothing follows after all, so the closing check covers these.
+            self._guest_check = asyncio.create_task(self._finish_guest_check(stack.pop_all()))
 
     async def _send_and_follow(self, run: Run, wave: Wave) -> None:
-        if not all(map(self._waits, wave.vms)):
-            self._put_back()
+        """Journal the moves of a wave, send them in one write, and follow them to their end."""
+        if not all(map(self._is_pending, wave.vms)):
+            self._requeue_unsent()
             return
         items = [self._state.item(vm) for vm in wave.vms]
         intents = [
@@ -311,24 +336,26 @@ class MoveQueue(QueueControl):
             self._as_sent = self._state
             for item in items:
                 if item.vm in wave.turns:
-                    self._put(replace(item, state=ItemState.QUEUED, is_sent=True))
+                    self._update_item(replace(item, state=ItemState.QUEUED, is_sent=True))
                 else:
                     self.on_begin(item.vm)
             sent = SentMoves(self, [*zip(parts, intents, strict=True)], wave.turns)
             all_of_them = replace(run, entries=tuple(part.entry for part in parts))
             async with sent.recalling_if_cancelled():
-                if await self._send(all_of_them, wave, items):
+                if await self._try_to_send(all_of_them, wave, items):
                     await sent.follow()
 
-    async def _send(self, run: Run, wave: Wave, items: Sequence[QueueItem]) -> bool:
-        """Return `False` if somebody was faster, and the moves have to be planned again."""
+    async def _try_to_send(self, run: Run, wave: Wave, items: Sequence[QueueItem]) -> bool:
+        """Make the write of a wave. Return `False` if somebody was faster, and the moves have to be
+        planned again."""
         try:
             await send_moves(run, wave.plans, wave.turns, permanent=items[0].move.permanent)
         except (Refused, Unknown) as error:
-            due = [*filter(self._is_due, items)]
-            if len(due) == len(items) and not isinstance(error, Entangled):
+            due = [item for item in items if self._is_due(item)]
+            needs_new_plan = len(due) < len(items) or isinstance(error, Entangled)
+            if not needs_new_plan:
                 raise
-            self._put_back()
+            self._requeue_unsent()
             return False
         return True
 
@@ -348,59 +375,71 @@ class MoveQueue(QueueControl):
     # For `SentMoves`
 
     def still_wants(self, waiting: Sequence[str]) -> bool:
+        """Return whether these VMs are still to begin next, as they were sent."""
         if self._is_held_up or self._state.limit != self._as_sent.limit:
             return False
         return [item.vm for item in self._state.ready[: len(waiting)]] == [*waiting]
 
     def on_begin(self, vm: str) -> None:
+        """Show the move of this VM as running."""
         if all(item.vm != vm for item in self._state.items):  # It was removed too late.
-            self._change(replace(self._state, items=(*self._state.items, self._as_sent.item(vm))))
+            self._set_state(
+                replace(self._state, items=(*self._state.items, self._as_sent.item(vm)))
+            )
         now = self._backend.cluster.taken_at
-        self._put(replace(self._state.item(vm), state=ItemState.RUNNING, began_at=now))
+        self._update_item(replace(self._state.item(vm), state=ItemState.RUNNING, began_at=now))
 
     def on_arrival(self, vm: str) -> None:
-        self._end(vm, ItemState.DONE, "")
+        """Show the move of this VM as done."""
+        self._end_item(vm, ItemState.DONE, "")
 
     def on_recall(self, vm: str) -> None:
-        if self._waits(vm):
-            self._put(replace(self._state.item(vm), is_sent=False))
+        """Note that the waiting move of this VM was taken out of the CIB again."""
+        if self._is_pending(vm):
+            self._update_item(replace(self._state.item(vm), is_sent=False))
         if self._state.stopped is not None:
             self._halt(self._state.stopped)
 
     async def on_failure(self, vm: str, error: VmferryError) -> None:
+        """Postpone a move that has failed only because its guest was busy. Otherwise stop the
+        queue."""
         if all(item.vm != vm for item in self._state.items):
             self.on_begin(vm)
         item = self._state.item(vm)
         # A backup may have begun while it waited. Before its write that would only have delayed it.
         busy = await find_job(self._backend, item) if item.is_sent else None
         if busy is None or self._state.stopped is not None:
-            self._fail(vm, error)
+            self._fail_move(vm, error)
             return
         self._busy[vm] = busy
-        self._put(replace(self._as_sent.item(vm), is_postponed=True, text=busy.what))
+        self._update_item(replace(self._as_sent.item(vm), is_postponed=True, text=busy.what))
         self._report(note(vm, f"{busy.what}; the others go first"))
 
-    async def _plans(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
+    async def _plan_wave(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
+        """Plan as many of these moves as can share the next write."""
         return await plan_wave(run, wave, self._state, self._is_due, self._advised)
 
     def _is_due(self, item: QueueItem) -> bool:
         """Return whether the move still applies. If not, skip it."""
-        if not self._waits(item.vm):
+        if not self._is_pending(item.vm):
             return False
         if (why := why_obsolete(self._backend.cluster, item)) is not None:
             self._skip(item.vm, why)
         return why is None
 
     def _on_progress(self, progress: Progress) -> None:
+        """Show a report in the row of its move, and pass it on."""
         self._show_progress(progress)
         self._report(progress)
 
-    def _fail(self, vm: str, error: VmferryError) -> None:
+    def _fail_move(self, vm: str, error: VmferryError) -> None:
+        """End a move with this error, and stop the queue unless the operator has aborted just one
+        of several."""
         if vm in self._aborting:
-            self._end(vm, ItemState.SKIPPED, ABORTED)
+            self._end_item(vm, ItemState.SKIPPED, ABORTED)
             if len(self._state.items) > 1:
-                return
+                return  # The operator has aborted only this one.
         else:
-            self._end(vm, ItemState.FAILED, str(error))
+            self._end_item(vm, ItemState.FAILED, str(error))
         self._error = join_errors([self._error, error]) if self._error else error
         self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")

@@ -45,8 +45,11 @@ def has_begun(cluster: Cluster, move: MoveIntent) -> bool:
     migration, vm = cluster.migration(move.vm), cluster.vm(move.vm)
     if migration is not None and migration.phase not in _NOT_BEGUN:
         return migration.target in (move.target, None)
+    if vm is None:
+        return False
+    # The migration may be over already.
     known = set(move.calls)
-    for operation in vm.history if vm is not None else ():
+    for operation in vm.history:
         is_migration = operation.task in ("migrate_to", "migrate_from")
         is_new = operation_key(operation) not in known
         if is_migration and is_new and operation.target == move.target:
@@ -86,6 +89,7 @@ def needs_hold(cluster: Cluster, move: MoveIntent) -> bool:
 
 
 def _is_waiting(vm: VM, move: MoveIntent) -> bool:
+    """Return whether the VM is managed, runs on its source, and has the constraint of this move."""
     if vm.maintenance or not vm.managed or vm.is_disabled or vm.missing:
         return False
     return vm.state in _ACTIVE and vm.node == move.source and is_preferred_on(vm, move.target)
@@ -106,22 +110,27 @@ async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
     if that would harm a guest, and what `Run.after_copy` raises."""
 
     def list_unbegun() -> list[MoveIntent]:
+        """Return the moves whose migrations have not begun."""
         return [each for each in moves if not has_begun(run.cluster, each)]
 
     def list_holds() -> list[Hold]:
+        """Return the holds of the moves that have not begun."""
         names = {each.vm for each in list_unbegun()}
         return list_held(record for record in run.records if record.resource in names)
 
     def list_clearing() -> list[Command]:
+        """Return the removals of the constraints of the moves that have not begun."""
         edits = []
         for each in list_unbegun():
             edits += clearing_own(require_vm(run.cluster, each.vm), each.target, ())
         return edits
 
     def list_edits(_: Cluster) -> list[Command]:
+        """Return the one write that ends the holds and removes the constraints."""
         return [*(hold.end for hold in list_holds()), *list_clearing()]
 
     async def require_harmless() -> Sequence[Action]:
+        """Return what Pacemaker does after the write. Raises `Refused` if that harms a guest."""
         return await run.require_release(list_holds(), edits=list_clearing())
 
     await run.after_copy(list_edits, Stage.RELEASING, check=require_harmless)
@@ -135,6 +144,7 @@ async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
     ends = [hold.end for hold in holds]
 
     async def require_harmless() -> None:
+        """Raise `Refused` if the end of the holds would harm a guest."""
         # The nodes are not asked whether it can migrate: the guest may have left already.
         actions = await predict_side_effects(run.backend, ends, at_once=True)
         verdict = judge_release(Release(holds), run.cluster, Evidence(actions))

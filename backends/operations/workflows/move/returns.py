@@ -24,6 +24,8 @@ from backends.operations.workflows.move.planner import (
 
 
 class Returns(Struct, frozen=True):
+    """Which VMs go back to their former nodes, and which stay."""
+
     verdicts: dict[str, Verdict]
     """The moves of the VMs that go back, the largest first."""
     staying: dict[str, str]
@@ -62,6 +64,7 @@ class _Return(Goal):
         self._verdicts = verdicts
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
+        """Return the homes of the VMs that fit there, with the VMs that they take along."""
         homes = {vm: each.node for vm, each in self._verdicts.items() if is_allowed(vm, each.node)}
         demands = []
         for names in group_vms(map(self._list_arriving, homes)):
@@ -71,6 +74,7 @@ class _Return(Goal):
         return {vm: home for vm, home in homes.items() if placement.targets.get(vm) == home}
 
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Name the guests that these moves would stop, if any."""
         return why_harmful(self._cluster, actions)
 
     def _list_arriving(self, vm: str) -> list[str]:
@@ -81,6 +85,7 @@ class _Return(Goal):
 
 
 def _why_unsuitable(context: Context, verdict: Verdict) -> str | None:
+    """Return why a VM should not go home: its move is not live, or would not last."""
     advised = advise(context, verdict)
     is_live = verdict.kind.is_live and advised.kind is verdict.kind
     if is_live and not verdict.reboots and not verdict.returns_to:
@@ -89,6 +94,7 @@ def _why_unsuitable(context: Context, verdict: Verdict) -> str | None:
 
 
 def _is_kept_by_fault(context: Context, verdict: Verdict) -> bool:
+    """Return whether a fault prevents this move, rather than the VM's own configuration."""
     vm = require_vm(context.backend.cluster, verdict.vms[0])
     if verdict.node in deliberate_bans(vm) or vm.live_migration.possible is False:
         return False

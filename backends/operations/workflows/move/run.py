@@ -35,7 +35,7 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.recovery import blocking_migration
-from backends.operations.workflows.move.failure import failed_move
+from backends.operations.workflows.move.failure import explain_failed_move
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""
@@ -55,12 +55,13 @@ class EndedMove(Struct, frozen=True):
 
     @property
     def is_as_planned(self) -> bool:
-        """Whether the VM has arrived live, and needed no rescue."""
+        """Return whether the VM has arrived live, and needed no rescue."""
         has_moved = self.outcome.end is MoveOutcome.MOVED and self.vm.node == self.intent.target
         return has_moved and self.outcome.failure is None and not self.intent.reboot
 
     def without_blame(self) -> EndedMove:
-        """Return it for a guard that the operation itself has caused, and no colleague."""
+        """Return a copy that does not blame a colleague, for a guard that this operation has
+        caused."""
         if self.outcome.end is not MoveOutcome.DISTURBED:
             return self
         return replace(self, outcome=replace(self.outcome, end=MoveOutcome.ENDANGERED))
@@ -68,7 +69,7 @@ class EndedMove(Struct, frozen=True):
 
 async def complete_migration(run: Run, intent: MoveIntent) -> None:
     """Follow a move that was sent, verify its result, remove its constraint, and close its journal
-    entry.
+    run.entry.
 
     The removal may stop the guests that `run` allows. A later run stops none, since whoever
     confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
@@ -93,41 +94,50 @@ async def follow_move(
 async def finish_move(ended: EndedMove) -> None:
     """Remove the constraint, and close the entry. Raises `WorkflowFailed` unless the move has
     ended as it was confirmed."""
-    run, intent, outcome, before = ended.run, ended.intent, ended.outcome, ended.before
-    entry, target, end, vm = run.entry, intent.target, outcome.end, ended.vm
+    run, intent, outcome = ended.run, ended.intent, ended.outcome
+    end, vm = outcome.end, ended.vm
     if end is MoveOutcome.IGNORED and run.cluster.migration(vm.id) is not None:
         what = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}"
-        raise WorkflowFailed(what, fix=_why_idle(vm, target))
+        raise WorkflowFailed(what, fix=_advise_on_ignored_move(vm, intent.target))
     if end in GUARDED:  # the guard has removed the constraint, and closed the entry
-        if outcome.failure is None and vm.node == target:
+        if outcome.failure is None and vm.node == intent.target:
             return
         beside = outcome.failed_beside
-        raise outcome.failure or failed_move(before, run.cluster, intent, end, beside)
-    entry.note(Stage.PROVING, end.value)
+        raise outcome.failure or explain_failed_move(ended.before, run.cluster, intent, end, beside)
+    run.entry.note(Stage.PROVING, end.value)
     if end is MoveOutcome.BLOCKED:
         # The entry stays open until the VM is recovered, which removes its constraint.
         if outcome.failure is not None and blocking_migration(vm) is None:
-            entry.close(MoveOutcome.FAILED.value, End.NOT_MOVED)
-        raise outcome.failure or failed_move(before, run.cluster, intent, end)
+            run.entry.close(MoveOutcome.FAILED.value, End.NOT_MOVED)
+        raise outcome.failure or explain_failed_move(ended.before, run.cluster, intent, end)
+    await _clear_and_close(ended)
+
+
+async def _clear_and_close(ended: EndedMove) -> None:
+    """Finish a move whose VM is neither guarded nor blocked. Raises like `finish_move`."""
+    run, intent, outcome = ended.run, ended.intent, ended.outcome
+    end, vm = outcome.end, ended.vm
     expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
     closed = End.NOT_MOVED if end in _NOT_MOVED else End.DONE
-    errors, ahead = [*filter(None, [outcome.failure])], _list_failed_ahead(run, run.cluster, vm)
+    errors = [outcome.failure] if outcome.failure else []
+    ahead = _list_failed_ahead(run, run.cluster, vm)
     try:
         await clear_moves(run, [intent], has_failed=end is not expected)
     except Refused as error:
-        entry.close(f"{end.value}; its constraint stays", closed)
+        run.entry.close(f"{end.value}; its constraint stays", closed)
         now = standing_text(require_vm(run.cluster, intent.vm))
         what = f"{now} after the move ({end.value}), and its constraint remains: {error.what}"
         fix = f"vmferry clear {vm.id} shows what would happen without it"
         raise join_errors([*errors, WorkflowFailed(what, fix=fix)]) from error
-    entry.close(end.value, closed)
-    if end is not expected or vm.node != target:
-        errors.append(failed_move(before, run.cluster, intent, end, ahead))
+    run.entry.close(end.value, closed)
+    if end is not expected or vm.node != intent.target:
+        errors.append(explain_failed_move(ended.before, run.cluster, intent, end, ahead))
     if errors:
         raise join_errors(errors)
 
 
 def announce_arrival(ended: EndedMove) -> None:
+    """Report that the VM is on its target, and whether its guest was restarted."""
     intent, result = ended.intent, ended.outcome.result
     if ended.outcome.end in GUARDED:
         return  # The guard has said where the VM is.
@@ -137,7 +147,10 @@ def announce_arrival(ended: EndedMove) -> None:
 
 
 def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool]) -> Claim:
+    """Return what the supervisor needs to follow this move, and to tell when it has ended."""
+
     def judge(cluster: Cluster, vm: VM, quiet_s: float) -> MoveOutcome:
+        """Return how far the move has come, after `quiet_s` in which Pacemaker did nothing."""
         if is_waiting(cluster):
             return MoveOutcome.UNDERWAY
         end = judge_move(cluster, vm, intent.target, intent.calls, quiet_s)
@@ -145,7 +158,9 @@ def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bo
             return end
         if quiet_s >= SETTLED_S and _list_failed_ahead(run, cluster, vm):
             return MoveOutcome.CALLED_OFF
-        return MoveOutcome.IGNORED if quiet_s > stretch(IDLE_S) else end
+        if quiet_s > stretch(IDLE_S):
+            return MoveOutcome.IGNORED
+        return MoveOutcome.UNDERWAY
 
     return Claim(
         vm=intent.vm,
@@ -169,6 +184,7 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
     is_old = any(entry.intent.run is None for entry in run.entries)
 
     def list_edits(cluster: Cluster) -> list[Command]:
+        """Return the removals of the constraints that are not meant to stay."""
         edits = []
         for move in moves:
             vm = cluster.vm(move.vm)
@@ -177,21 +193,24 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
                 edits += clearing_own(vm, move.target, earlier)
         return edits
 
-    def list_spent(_: Cluster) -> list[Record]:
+    def list_spent_records(_: Cluster) -> list[Record]:
+        """Return the records of the temporary settings that these moves no longer need."""
         return [each for each in run.records if each.cause in names and each.resource not in kept]
 
     async def require_to_stay() -> None:
         """Refuse another migration after a failed one: it may restart the guest again."""
         edits = list_edits(run.cluster) if has_failed else []
-        for action in await predict_side_effects(run.backend, edits) if edits else ():
+        if not edits:
+            return
+        for action in await predict_side_effects(run.backend, edits):
             if action.resource in names and action.kind is ActionKind.MIGRATE:
                 what = f"without it Pacemaker would {action}, and a migration has just failed"
                 raise Refused(what)
 
-    if not (list_edits(run.cluster) or list_spent(run.cluster)):
+    if not (list_edits(run.cluster) or list_spent_records(run.cluster)):
         return
     clear = partial(
-        run.change, list_edits, Stage.CLEARING, check=require_to_stay, taken_back=list_spent
+        run.change, list_edits, Stage.CLEARING, check=require_to_stay, taken_back=list_spent_records
     )
     if names & run.safeguards.tied:  # a companion may have to be rescued first
         await run.wait_for_migrations(Stage.CLEARING)
@@ -209,8 +228,11 @@ def _list_failed_ahead(run: Run, cluster: Cluster, vm: VM) -> list[str]:
     return [each.id for each in ahead if blocking_migration(each)]
 
 
-def _why_idle(vm: VM, target: str) -> str | None:
-    advice = ["it is in maintenance mode: Pacemaker continues when that ends"] * vm.maintenance
+def _advise_on_ignored_move(vm: VM, target: str) -> str | None:
+    """Return advice on a move for which Pacemaker does nothing, if there is any."""
+    advice = []
+    if vm.maintenance:
+        advice.append("it is in maintenance mode: Pacemaker continues when that ends")
     if is_preferred_on(vm, target):
         advice.append(f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}")
     return "; ".join(advice) or None

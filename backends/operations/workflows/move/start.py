@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain
 
@@ -13,10 +13,10 @@ from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
-from backends.model.plan import ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
+from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.bystanders import find_dependents
@@ -28,7 +28,8 @@ from backends.operations.states import require_vm
 
 
 def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> MoveIntent:
-    """`bans`: see `Run`. Raises `Refused`."""
+    """Return what the journal keeps of a move. `bans`: the ids of the bans that it may remove.
+    Raises `Refused` if the plan is refused."""
     if plan.verdict.kind is VerdictKind.REFUSED:
         raise Refused("; ".join(plan.verdict.reasons))
     return MoveIntent(
@@ -55,24 +56,17 @@ async def send_moves(
     """
     targets = {vm: plan.node for plan in plans for vm in plan.vms}
     verdicts = [plan.verdict for plan in plans]
-    beside = {action.resource for each in verdicts for action in each.actions} - targets.keys()
-    run = replace(
-        run,
-        stoppable=[vm for entry in run.entries for vm in entry.intent.confirmed],
-        expected_to_fail={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
-        overcommitted=[
-            *run.overcommitted,
-            *(vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms),
-        ],
-    )
+    run = _with_confirmed_risks(run, verdicts, targets)
     for vm, node in targets.items():
         run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
             what = f"Pacemaker does not answer on any node: {silence.reason}"
             raise Refused(what, fix="try again")
-        needed = (_list_commands(require_vm(run.cluster, vm), to) for vm, to in targets.items())
-        await run.require_permission([command for each in needed for command in each])
+        needed: list[Command] = []
+        for vm, node in targets.items():
+            needed += _list_commands(require_vm(run.cluster, vm), node)
+        await run.require_permission(needed)
         await _require_idle_companions(run.backend, verdicts)
         check = partial(_require_no_worse, run.backend, plans)
         edits = [constraint_commands.moves(targets, keep=permanent)]
@@ -88,6 +82,21 @@ async def send_moves(
         raise
 
 
+def _with_confirmed_risks(run: Run, verdicts: Sequence[Verdict], moved: Collection[str]) -> Run:
+    """Return a run that accepts the stops, failures and lack of memory that the plans showed."""
+    stoppable: list[str] = []
+    for entry in run.entries:
+        stoppable += entry.intent.confirmed
+    may_fail: set[str] = set()
+    overcommitted = list(run.overcommitted)
+    for verdict in verdicts:
+        taken_along = [each.resource for each in verdict.actions if each.resource not in moved]
+        may_fail.update(taken_along, verdict.expected_failures)
+        if verdict.kind is VerdictKind.NO_ROOM:
+            overcommitted += verdict.vms
+    return replace(run, stoppable=stoppable, expected_to_fail=may_fail, overcommitted=overcommitted)
+
+
 async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]) -> None:
     """Raise `GuestBusy` for a VM that would move along, unless its failure was confirmed."""
     for verdict in verdicts:
@@ -98,6 +107,7 @@ async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]
 
 
 def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
+    """Return the commands for which a move needs permission."""
     history = [history_commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
     return (*history, constraint_commands.move(vm.id, node), clear_command(vm, node))
 
@@ -109,14 +119,24 @@ async def plan_together(
     live and stays, and nothing else moves. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     vms = [*filter(None, map(cluster.vm, places))]
-    if len(vms) < len(places) or any(refusal(cluster, (vm.id,), places[vm.id]) for vm in vms):
+    if len(vms) < len(places):
+        return None  # One has been deleted.
+    if any(refusal(cluster, (vm.id,), places[vm.id]) for vm in vms):
         return None
     steps = [[constraint_commands.moves(places)]]
     if not keep:
         steps.append([clear_command(vm, places[vm.id]) for vm in vms])
+    actions = chain.from_iterable(await backend.simulate_states(steps))
+    return _plan_from_actions(cluster, places, actions, keep=keep)
+
+
+def _plan_from_actions(
+    cluster: Cluster, places: Mapping[str, str], actions: Iterable[Action], *, keep: bool
+) -> list[Plan] | None:
+    """Return a plan for each move, if these actions are their live migrations and nothing else."""
     fence_devices = {each.id for each in cluster.resources if each.is_fence_device}
     plans = {}
-    for action in chain.from_iterable(await backend.simulate_states(steps)):
+    for action in actions:
         name = action.resource
         if name in fence_devices:
             continue
@@ -125,8 +145,10 @@ async def plan_together(
         prediction = Prediction((action,), (), cluster.version)
         verdict = assess_move(cluster, (name,), places[name], prediction)
         plans[name] = make_plan(cluster, verdict, keep=keep)
-    if len(plans) < len(places) or any(plan.verdict.lifted for plan in plans.values()):
-        return None
+    if len(plans) < len(places):
+        return None  # One would not move.
+    if any(plan.verdict.lifted for plan in plans.values()):
+        return None  # One would remove a ban.
     return [plans[vm] for vm in places]
 
 
@@ -135,7 +157,8 @@ class Entangled(Refused):
 
 
 async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
-    """Plan again if the cluster has changed. Raises `Entangled`."""
+    """Raise `Entangled` if the cluster has changed so that these moves now affect other
+    resources."""
     if all(plan.verdict.version == backend.cluster.version for plan in plans):
         return
     places = {vm: plan.node for plan in plans for vm in plan.vms}
@@ -147,20 +170,18 @@ async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
 
 
 async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
-    """Whether these moves are all live in one write, with no effect that no plan mentions.
-
-    Raises what `Backend.simulate` raises.
-    """
+    """Return whether these moves are all live in one write, with no effect that their plans do not
+    mention. Raises what `Backend.simulate` raises."""
     places = {vm: plan.node for plan in plans for vm in plan.vms}
-    said = {action.what for plan in plans for action in plan.verdict.actions}
+    planned_actions = {action.what for plan in plans for action in plan.verdict.actions}
     predicted = await predict_side_effects(backend, [constraint_commands.moves(places)])
     live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
-    arrive = all(live.get(vm) == node for vm, node in places.items())
-    return arrive and all(a.resource in places or a.what in said for a in predicted)
+    all_arrive = all(live.get(vm) == node for vm, node in places.items())
+    return all_arrive and all(a.resource in places or a.what in planned_actions for a in predicted)
 
 
 def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
-    """Raises `Refused` if the move would remove a ban that its plan did not show."""
+    """Raise `Refused` if the move would remove a ban that its plan did not show."""
     if new := all_of(each for each in verdict.lifted if each not in confirmed):
         what = f"somebody has set {new} since the plan was made, and the move would remove that"
         raise MoveRefused(verdict.vms[0], what, fix="check the new plan")

@@ -36,6 +36,8 @@ Advice = Callable[[Verdict], Verdict]
 
 
 class Wave(Struct, frozen=True):
+    """The moves that are sent in one write."""
+
     plans: Sequence[Plan]
     """One for each VM."""
     turns: Mapping[str, str] = {}
@@ -43,6 +45,7 @@ class Wave(Struct, frozen=True):
 
     @property
     def vms(self) -> list[str]:
+        """Return the VMs that this wave moves, in the order of its plans."""
         return [vm for plan in self.plans for vm in plan.vms]
 
 
@@ -71,14 +74,7 @@ async def _plan_independent(
     """Plan more moves than can begin at once. Return `None` unless that is safe for all of them:
     whatever is wrong with one is reported in its turn."""
     keep = items[0].move.keep
-    unfit = [
-        item.vm
-        for item in items
-        if item.move.waits_for_room
-        or item.move.keep != keep
-        or why_obsolete(run.cluster, item)
-        or find_restart(run.cluster, item.vm)
-    ]
+    unfit = [item.vm for item in items if not _can_wait_in_cib(run.cluster, item, keep=keep)]
     pacing = (await find_pacing(run.backend, expected, limit)).without(unfit)
     trips = {item.vm: item.trip for item in items}
     protected = expected.apply_to(run.cluster)
@@ -87,16 +83,30 @@ async def _plan_independent(
     vms, turns = pacing.join({vm: trips[vm] for vm in batch} for batch in grouped)
     if not vms:
         return None
-    plans = await plan_together(run.backend, {vm: trips[vm][1] for vm in vms}, keep=keep)
+    targets = {vm: trips[vm][1] for vm in vms}
+    plans = await plan_together(run.backend, targets, keep=keep)
     if plans is None:
         return None
     try:
-        plans = [_judge(plan, item, advised) for plan, item in zip(plans, items, strict=False)]
+        plans = [
+            _require_as_confirmed(plan, item, advised)
+            for plan, item in zip(plans, items, strict=False)
+        ]
     except MoveRefused:
         return None
     if any(plan.reboots or plan.verdict.expected_failures for plan in plans):
         return None
     return Wave(plans, turns)
+
+
+def _can_wait_in_cib(cluster: Cluster, item: QueueItem, *, keep: bool) -> bool:
+    """Return whether this move may be sent before its turn. `keep`: whether the other moves of
+    that write leave their constraints."""
+    if item.move.waits_for_room:
+        return False  # Its target's memory is checked only when the earlier moves have ended.
+    if item.move.keep != keep:
+        return False
+    return not why_obsolete(cluster, item) and not find_restart(cluster, item.vm)
 
 
 async def _plan_batch(
@@ -119,15 +129,15 @@ async def _plan_batch(
                 break  # it is tried again when these have arrived
             raise
         vm = require_vm(expected.apply_to(run.cluster), item.vm)
-        alone = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
-        alone = alone or item.move.waits_for_room
+        is_risky = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
+        alone = is_risky or item.move.waits_for_room
         if plans and (alone or plan.keep != plans[0].keep):
             break
         plans.append(plan)
         if alone:
             break
     if len(plans) > 1 and not await can_run_together(run.backend, plans):
-        del plans[1:]
+        return plans[:1]
     return plans
 
 
@@ -136,11 +146,12 @@ async def _plan_move(backend: Backend, item: QueueItem, advised: Advice | None) 
     if restart := find_restart(backend.cluster, item.vm):
         raise restart
     plan = await backend.plan([item.vm], item.move.node, keep=item.move.keep)
-    return _judge(plan, item, advised)
+    return _require_as_confirmed(plan, item, advised)
 
 
-def _judge(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
-    """Add the doctor's findings. Raises `MoveRefused` if that is worse than what was confirmed."""
+def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
+    """Return the plan with the doctor's findings. Raises `MoveRefused` if that is worse than what
+    was confirmed."""
     verdict = advised(plan.verdict) if advised else plan.verdict
     is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
     # The job may have ended since the doctor's report. The write asks again.
@@ -161,6 +172,7 @@ def _judge(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
 
 
 def has_room(item: QueueItem, cluster: Cluster) -> bool:
+    """Return whether the target of a move is known to have enough free memory for its VM."""
     node, vm = cluster.node(item.move.node), cluster.vm(item.vm)
     if node is None or vm is None:
         return True  # There is nothing to wait for: the move will be refused.
