@@ -35,7 +35,7 @@ from backends.operations.supervising.journal import has_supervision_entry
 from backends.operations.supervising.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
 from backends.operations.supervising.replicas import ReplicaWatch
 from backends.operations.supervising.rescue.recovery import blocking_migration
-from backends.operations.supervising.vm import SupervisedVM, Work
+from backends.operations.supervising.vm import StepWork, SupervisedVM
 
 REPORTS_EVERY_S = 30.0
 """After this long without a report, the operator is told what Pacemaker is doing."""
@@ -291,7 +291,7 @@ class Supervisor:
         now = time.monotonic()
         return [step for step in _RESTS_S if self._rests_until.get((vm, step), 0) > now]
 
-    def _start_worker(self, supervised: SupervisedVM, step: Step, work: Work) -> None:
+    def _start_worker(self, supervised: SupervisedVM, step: Step, work: StepWork) -> None:
         """Run a step as a task, which reports its error and then begins the next steps."""
 
         async def carry_out() -> None:
@@ -309,7 +309,7 @@ class Supervisor:
         task.add_done_callback(lambda _: work.close())  # in case it never began
         self._workers[task] = supervised, step
 
-    def _start_task(self, work: Work) -> asyncio.Task[None]:
+    def _start_task(self, work: StepWork) -> asyncio.Task[None]:
         """Start a task whose crash ends the operation."""
         task = asyncio.create_task(work)
         task.add_done_callback(self._notice_crash)

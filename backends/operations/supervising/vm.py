@@ -51,7 +51,7 @@ from backends.operations.supervising.rescue.jobs import end_copy
 from backends.operations.supervising.rescue.location import finish_arrivals
 from backends.operations.supervising.rescue.recovery import blocking_migration, recover
 
-Work = Coroutine[Any, Any, None]
+StepWork = Coroutine[Any, Any, None]
 """What a step does in its own task."""
 
 
@@ -254,7 +254,7 @@ class SupervisedVM:
 
     # Acting
 
-    def begin_step(self, step: Step, now: Situation) -> Work | None:
+    def begin_step(self, step: Step, now: Situation) -> StepWork | None:
         """Note that the step has begun, and return the work that it takes."""
         vm, migration = now.vm, now.migration
         match step:
@@ -282,7 +282,7 @@ class SupervisedVM:
                 self.end_claim(now.claim.judge(now.cluster, vm, now.quiet_s))
         return None
 
-    def begin_guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> Work:
+    def begin_guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> StepWork:
         """Note that the copy is guarded, and return the work that this takes."""
         if not self._state.has_guard:
             self._enter_state(State.GUARDING)
@@ -302,7 +302,9 @@ class SupervisedVM:
         if is_move:
             self.end_claim(hazard)
 
-    def _begin_abort(self, step: Step, now: Situation, copy: Copy, migration: Migration) -> Work:
+    def _begin_abort(
+        self, step: Step, now: Situation, copy: Copy, migration: Migration
+    ) -> StepWork:
         """Note that the copy is given up, and return the work that ends it."""
         cause = why_abort(now, copy, migration)
         self._update_copy(is_being_aborted=True)

@@ -35,6 +35,7 @@ from backends.operations.supervising.rescue.ending import (
 )
 from backends.operations.supervising.rescue.run import (
     Causes,
+    RescuePlan,
     effective_mode,
     objection,
     plan_rescue,
@@ -43,10 +44,13 @@ from backends.operations.supervising.rescue.run import (
 
 
 class RescueTexts(Struct, frozen=True):
+    """The wording of one kind of rescue, with placeholders for the VM and its source."""
+
     label: str
     title: str
     doing: str
     meaning: str
+    """What it does to the guest."""
 
 
 _ABORT = RescueTexts(
@@ -85,6 +89,8 @@ _LEFT = (
 
 
 class Rescue(Struct, frozen=True):
+    """The abort, guard or recovery that a proposal asks the operator to confirm."""
+
     mode: RescueMode
     source: str | None
     target: str | None
@@ -100,6 +106,7 @@ def abort_or_recover(vm: VM) -> RescueMode:
 
 
 def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
+    """Return why this rescue cannot be proposed for the VM now; `None` if it can."""
     mode = effective_mode(context.journal, context.backend.cluster, vm, mode)
     reason = objection(context.backend, vm, mode)
     # A second guard would save the maintenance mode of the first one as the state to restore.
@@ -119,49 +126,60 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
     plan = await plan_rescue(context.backend, vm, mode)
     texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
     source, target = (migration.source, migration.target) if migration else (vm.node, None)
-    meaning = texts.meaning.format(vm=name, source=runs_on_after_failure(vm) or source)
     should_run = bool(vm.nodes) or is_down(vm)
     is_dead = mode is RescueMode.RECOVER and should_run and await has_died(context.backend, vm)
-    if is_dead:
-        meaning = _DEAD.format(vm=name)
-    elif mode is RescueMode.RECOVER and failed_migration(vm) is None:
-        meaning = _LEFT.format(vm=name)
-    on_source = tuple(command for command in plan.commands if command.node)
+    meaning = _explain_rescue(vm, mode, source, is_dead=is_dead)
     draft = Proposal(
         context=context,
         plan=Rescue(mode, source, target, others, plan.shown),
-        run=_run,
+        run=_run_rescue,
         name=name,
         title=texts.title.format(vm=name),
         label=texts.label,
         doing=texts.doing.format(vm=name),
         work=Work(commands=plan.commands),
         traits=Traits(is_urgent=True),
-        briefing=Briefing(
-            main_commands=on_source or plan.commands[:1],
-            effects=(
-                Remark(meaning, Level.CAUTION if is_dead else Level.GOOD),
-                *(
-                    Remark(
-                        f"{other} is stopped as well: its placement depends on {name}", Level.HARM
-                    )
-                    for other in plan.stopped
-                ),
-            ),
-            warnings=tuple(
-                f"{other} is migrating to a node where it ran before: this may restart its guest. "
-                "If you can, wait until it has arrived"
-                for other in others
-            ),
-            steps=tuple(command.purpose for command in plan.commands),
-        ),
+        briefing=_make_briefing(name, plan, meaning, others),
         stakes=Stakes(stopped=(*others, *plan.stopped), dead=(name,) if is_dead else ()),
         refusal=plan.objection,
     )
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[Rescue], run: Run) -> None:
+def _explain_rescue(vm: VM, mode: RescueMode, source: str | None, *, is_dead: bool) -> Remark:
+    """Say what the rescue means for the VM's own guest."""
+    if is_dead:
+        return Remark(_DEAD.format(vm=vm.id), Level.CAUTION)
+    if mode is RescueMode.RECOVER and failed_migration(vm) is None:
+        return Remark(_LEFT.format(vm=vm.id), Level.GOOD)
+    runs_on = runs_on_after_failure(vm) or source
+    return Remark(RESCUE_TEXTS[mode].meaning.format(vm=vm.id, source=runs_on), Level.GOOD)
+
+
+def _make_briefing(
+    name: str, plan: RescuePlan, meaning: Remark, endangered_vms: tuple[str, ...]
+) -> Briefing:
+    """Return what the operator reads before confirming the rescue of this VM."""
+    on_source = tuple(command for command in plan.commands if command.node)
+    stops = (
+        Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
+        for other in plan.stopped
+    )
+    warnings = tuple(
+        f"{other} is migrating to a node where it ran before: this may restart its guest. "
+        "If you can, wait until it has arrived"
+        for other in endangered_vms
+    )
+    return Briefing(
+        main_commands=on_source or plan.commands[:1],
+        effects=(meaning, *stops),
+        warnings=warnings,
+        steps=tuple(command.purpose for command in plan.commands),
+    )
+
+
+async def _run_rescue(proposal: Proposal[Rescue], run: Run) -> None:
+    """Carry out a confirmed rescue. Raises `Refused` if it would now endanger a further guest."""
     for other in endangered(run.cluster, proposal.name):
         if other not in proposal.stakes.stopped:
             what = f"{other} has begun to migrate, and a change now could restart its guest"
@@ -175,15 +193,15 @@ async def _run(proposal: Proposal[Rescue], run: Run) -> None:
     )
 
 
-def _describe(intent: RescueIntent) -> str:
-    way, node = (
-        ("on", intent.source) if intent.kind == RescueMode.RECOVER else ("to", intent.target)
-    )
+def _describe_rescue(intent: RescueIntent) -> str:
+    """Say what an interrupted rescue was doing."""
     doing = RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)
-    return f"{doing} {way} {node}" if node else doing
+    if intent.kind == RescueMode.RECOVER:
+        return f"{doing} on {intent.source}" if intent.source else doing
+    return f"{doing} to {intent.target}" if intent.target else doing
 
 
-async def _finish(run: Run, intent: RescueIntent) -> None:
+async def _resume_rescue(run: Run, intent: RescueIntent) -> None:
     """Finish an interrupted rescue. Only close the entry if the VM is stable and no longer held by
     this rescue."""
     vm = require_vm(run.cluster, intent.vm)
@@ -195,4 +213,4 @@ async def _finish(run: Run, intent: RescueIntent) -> None:
         run.say(Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do")
 
 
-RESCUE = OperationSpec(RescueIntent, _describe, _finish, resumes_unsent=False)
+RESCUE = OperationSpec(RescueIntent, _describe_rescue, _resume_rescue, resumes_unsent=False)
