@@ -11,7 +11,7 @@ from backends.model.cluster import Cluster, NodeState, VMState
 from backends.model.commands import constraint_commands
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
-from backends.operations import states as steps
+from backends.operations import progress as steps
 from support.operations import acts
 from support.stages.stage import Build, Stage
 from support.workflow_helpers import carry_out
