@@ -14,6 +14,7 @@ from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import forecast_migrations
 from backends.operations.progress import Stage
+from backends.operations.sending.sender import Write
 from backends.operations.supervising.rescue.jobs import abort_job
 from backends.operations.supervising.rescue.run import make_intent
 from backends.operations.workflows.change.run import _prove
@@ -30,7 +31,8 @@ async def _nothing(*_, **__) -> None:
 
 async def _take_back_at_once(operation) -> None:
     cib = await operation.backend.configuration()
-    await operation._write(cib, (), (), operation.safeguards, operation.records, Stage.CLEARING)
+    write = Write((), (), operation.safeguards, operation.records, Stage.CLEARING)
+    await operation._write(write, cib)
 
 
 def _keep_maintenance(cluster, vm, way):

@@ -58,14 +58,14 @@ async def take_baseline(backend: Backend) -> AsyncIterator[Baseline]:
     if version is not None and version.epoch < int(_read_epochs(baseline.cib).get(b"epoch", 0)):
         await backend.refresh()  # the commands are derived from the state, which must not be older
 
-    async def follow() -> None:
+    async def add_new_configurations() -> None:
         epoch = version and version.epoch
         async for cluster in backend.states():
             if cluster.version is not None and cluster.version.epoch != epoch:
                 epoch = cluster.version.epoch
                 baseline.add(await backend.configuration())
 
-    following = asyncio.create_task(follow())
+    following = asyncio.create_task(add_new_configurations())
     try:
         yield baseline
     finally:
@@ -76,7 +76,7 @@ async def require_only_patched(
     backend: Backend, cib: bytes, patch: Command, commands: Iterable[Command]
 ) -> None:
     """Raise `Outdated` if, since `cib`, more than this patch has changed for these commands."""
-    baseline = Baseline(await run_in_thread(_apply, cib, patch))
+    baseline = Baseline(await run_in_thread(_patch_copy, cib, patch))
     baseline.add(await backend.configuration())
     if not await baseline.advance(commands):
         raise Outdated("somebody else has changed the configuration meanwhile")
@@ -88,12 +88,14 @@ def _mentioned_text(command: Command) -> str:
     return " ".join((*settings, command.xml))
 
 
-def _apply(cib: bytes, patch: Command) -> bytes:
+def _patch_copy(cib: bytes, patch: Command) -> bytes:
+    """Return the CIB as it will be after this patch."""
     root = parse(cib, "cibadmin")
     apply_patch(root, patch.xml)
     return etree.tostring(root)
 
 
 def _read_epochs(cib: bytes) -> dict[bytes, bytes]:
+    """Return `epoch` and `admin_epoch` by name, without parsing the whole CIB."""
     head = _HEAD.search(cib)
     return dict(_EPOCHS.findall(head[0])) if head else {}

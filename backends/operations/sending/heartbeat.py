@@ -17,6 +17,7 @@ from backends.model.replace import replace
 from backends.operations.sending.marks import new_owner
 
 _FAREWELL_S = 2.0
+"""How long an operation tries to tell the cluster that it has ended."""
 
 
 class SignOfLife:
@@ -30,16 +31,18 @@ class SignOfLife:
         self._repeating: asyncio.Task[None] | None = None
 
     async def __aenter__(self) -> Self:
+        """Begin the heartbeats at once if the operation is resumed and still has records."""
         if any(record.run == self.run for record in self._backend.cluster.records):
             await self.show()
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        """Stop the heartbeats, and tell the cluster that the operation has ended."""
         if self._repeating is not None:
             await cancel(self._repeating)
             with suppress(TimeoutError):
                 async with asyncio.timeout(_FAREWELL_S):
-                    await self._give(is_running=False)
+                    await self._send_heartbeat(is_running=False)
 
     @contextmanager
     def evacuating(self, node: str) -> Iterator[None]:
@@ -54,20 +57,22 @@ class SignOfLife:
         """Send a heartbeat now, and keep sending until the operation ends."""
         if self._repeating is None:
             self._repeating = asyncio.create_task(self._repeat())
-            await self._give(is_running=True)
+            await self._send_heartbeat(is_running=True)
 
     def show_in_background(self) -> None:
         """Begin to send heartbeats, without waiting for a node."""
         self._repeating = asyncio.create_task(self._repeat(at_once=True))
 
     async def _repeat(self, *, at_once: bool = False) -> None:
+        """Send heartbeats at regular intervals until the task is cancelled."""
         if at_once:
-            await self._give(is_running=True)
+            await self._send_heartbeat(is_running=True)
         while True:
             await asyncio.sleep(SIGN_EVERY_S)
-            await self._give(is_running=True)
+            await self._send_heartbeat(is_running=True)
 
-    async def _give(self, *, is_running: bool) -> None:
+    async def _send_heartbeat(self, *, is_running: bool) -> None:
+        """Tell the cluster whether the operation still runs. A failure is only logged."""
         try:
             await self._backend.show_life(self.run, is_running=is_running)
         except VmferryError as error:

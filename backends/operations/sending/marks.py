@@ -17,13 +17,15 @@ from backends.model.record import Record
 
 def new_mark() -> str:
     """Return the mark of a rolling reboot: user, host and start time."""
-    return f"{_operator()}{time.strftime(MARK_TIME, time.localtime(time.time()))}"
+    return f"{_make_mark_prefix()}{time.strftime(MARK_TIME, time.localtime(time.time()))}"
 
 
 def why_reserved(node: Node) -> str | None:
     """Return a message if another operator's rolling reboot has marked this node."""
-    if node.rolling_reboot is None or _to_ascii(node.rolling_reboot).startswith(_operator()):
+    if node.rolling_reboot is None:
         return None
+    if _to_ascii(node.rolling_reboot).startswith(_make_mark_prefix()):
+        return None  # The mark is this operator's own.
     return (
         f"{node.name} is part of the rolling reboot of {node.rolling_reboot}. If that is over, "
         f"remove its mark with {unmark_for_reboot(node.name)}"
@@ -33,14 +35,16 @@ def why_reserved(node: Node) -> str | None:
 def new_owner(run: str, since: str | None = None) -> Record:
     """Return the record of an operation that has set nothing yet."""
     now = datetime.fromtimestamp(time.time(), UTC)
-    return Record("", run, _login(), since or f"{now:%Y-%m-%dT%H:%M:%SZ}")
+    return Record("", run, _read_login(), since or f"{now:%Y-%m-%dT%H:%M:%SZ}")
 
 
-def _operator() -> str:
-    return f"{_login()} since "
+def _make_mark_prefix() -> str:
+    """Return the text with which each reboot mark of this operator begins."""
+    return f"{_read_login()} since "
 
 
-def _login() -> str:
+def _read_login() -> str:
+    """Return `user@host` of this process, in ASCII."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):  # a user id without a name, as in a container

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import (
-    Callable,
-    Sequence,
-)
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
+
+from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.journal.store import Journal, JournalEntry
@@ -24,16 +23,17 @@ from backends.model.errors import (
 from backends.model.meaning import REPEATABLE
 from backends.model.plan import Command
 from backends.model.record import Record
-from backends.operations.checks.safeguards import (
-    Safeguards,
-)
+from backends.operations.checks.safeguards import Safeguards
 from backends.operations.progress import Progress, ProgressCallback, Stage, sending
 from backends.operations.sending.baseline import Baseline, require_only_patched
 from backends.operations.sending.heartbeat import SignOfLife
 from backends.operations.sending.waiter import (
     SHOWN_WITHIN_S,
     Waiter,
+    expects_migration,
+    require_progress,
 )
+from backends.operations.states import STUCK_AFTER_S, WAITING, has_no_migration
 from backends.pacemaker.cib.editor import Editor
 from backends.writer import Writer
 
@@ -43,112 +43,175 @@ _AGAIN_AFTER_S = 1.0
 """The cluster state may not show yet that the node which took the command is lost."""
 
 
+class Write(Struct, frozen=True):
+    """One checked change of the cluster: a patch of the CIB, then commands of Pacemaker's tools."""
+
+    wanted: Sequence[Command]
+    """What the operation has asked for."""
+    safeguard_edits: Sequence[Command]
+    """The protection, tuning, turns and holds for the migrations that follow."""
+    safeguards: Safeguards
+    """Those of the whole operation, which tell what this login may write."""
+    reverted: Sequence[Record]
+    """The records whose temporary settings end with this write."""
+    stage: Stage
+
+    @property
+    def edits(self) -> list[Command]:
+        """The wanted commands that go into the patch."""
+        return [each for each in self.wanted if each.edit is not None]
+
+    @property
+    def tool_commands(self) -> list[Command]:
+        """The wanted commands that are sent as they are, after the patch."""
+        return [each for each in self.wanted if each.edit is None]
+
+    @property
+    def all_edits(self) -> tuple[Command, ...]:
+        """The wanted edits, and those of the safeguards."""
+        return (*self.edits, *self.safeguard_edits)
+
+    @property
+    def can_do_without_patch(self) -> bool:
+        """Whether the wanted commands may be sent one by one if the patch is not permitted."""
+        if self.safeguard_edits and self.safeguards.doubt is None:
+            return False  # The operator counts on the safeguards.
+        if not self.wanted:
+            return False  # Only a patch can revert records.
+        must_be_atomic = any(each.edit and each.edit.write for each in self.wanted)
+        return not must_be_atomic
+
+
 class Sender(Waiter, frozen=True):
-    """Only `Run` calls the methods that send, after its checks."""
+    """Reports, journals and sends commands. Only `Run` has it send, after its checks."""
 
     journal: Journal
     report: ProgressCallback
     life: SignOfLife
+    """The operation's heartbeat, which also has its id."""
     entries: tuple[JournalEntry, ...] = ()
+    """The journal entries in which each command is noted."""
     subject: str = ""
     """The VM that its reports are about, if not that of its entry."""
 
     @property
     def entry(self) -> JournalEntry:
+        """The first of its journal entries, which usually is the only one."""
         return self.entries[0]
 
     def say(self, stage: Stage, text: str, **more: Any) -> None:
+        """Report progress to the operator. `more`: further fields of `Progress`."""
         self.report(Progress(self._subject, stage, text, **more))
+
+    async def wait_for_migrations(self, stage: Stage = Stage.PREPARING) -> None:
+        """Wait until a fresh state shows no migration, which a change would endanger.
+        Raises `Unreachable` if Pacemaker does not answer; `Refused` if one would never end."""
+        while True:
+            if self.cluster.migrations:
+                self.say(stage, WAITING)
+                while not await self.until(has_no_migration, within_s=STUCK_AFTER_S, idle=True):
+                    require_progress(self.cluster)
+            if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
+                raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
+            await self.backend.catch_up()
+            if expects_migration(self.cluster, self.life.run):
+                await self.until(
+                    lambda now: not expects_migration(now, self.life.run),
+                    within_s=SHOWN_WITHIN_S,
+                    idle=True,
+                )
+            if has_no_migration(self.cluster):
+                return
 
     @property
     def _epoch(self) -> int | None:
+        """The CIB's epoch in the latest cluster state."""
         return None if self.cluster.version is None else self.cluster.version.epoch
 
     async def _commit(
-        self,
-        baseline: Baseline,
-        may_write: Callable[[Cluster], bool],
-        wanted: Sequence[Command],
-        guards: Sequence[Command],
-        safeguards: Safeguards,
-        taken_back: Sequence[Record],
-        stage: Stage,
+        self, write: Write, baseline: Baseline, may_write: Callable[[Cluster], bool]
     ) -> bool:
         """Write for the newest epoch, and again if an irrelevant change was faster. Return `False`
         if the checks have to be made again."""
         tried = None
         for _ in range(_WRITES_PER_CHECK):
             baseline.add(await self.backend.configuration())
-            is_valid = await baseline.advance(wanted)
-            if not is_valid or baseline.cib is tried or not may_write(self.cluster):
-                break
+            if not await baseline.advance(write.wanted):
+                return False  # Somebody has changed what the checks relied on.
+            if baseline.cib is tried:
+                return False  # The last attempt failed for another reason than a new epoch.
+            if not may_write(self.cluster):
+                return False
+            tried = baseline.cib
             with suppress(Outdated):
-                await self._write(
-                    tried := baseline.cib, wanted, guards, safeguards, taken_back, stage
-                )
+                await self._write(write, baseline.cib)
                 return True
             await self.backend.wait_for_answer()
             await self.backend.refresh()
         return False
 
-    async def _write(
-        self,
-        cib: bytes,
-        wanted: Sequence[Command],
-        guards: Sequence[Command],
-        safeguards: Safeguards,
-        taken_back: Sequence[Record],
-        stage: Stage,
-    ) -> None:
-        """Send all edits in one conditional write, then the other commands. Raises `Outdated`."""
+    async def _write(self, write: Write, cib: bytes) -> None:
+        """Send all edits as one patch for this CIB, then the other commands. Raises `Outdated`."""
         was_migrating = bool(self.cluster.migrations)
-        edits = [each for each in wanted if each.edit is not None]
-        rest = [each for each in wanted if each.edit is None]
-        all_edits = (*edits, *guards)
-
-        def make_patch(
-            cib: bytes, parts: Sequence[Command] = all_edits
-        ) -> tuple[Command | None, int]:
-            editor = Editor(cib, self.life.owner)
-            patch = editor.write(parts, taken_back, safeguards.denied, followed_by=rest)
-            return patch, editor.epoch
-
-        patch, epoch = await run_in_thread(make_patch, cib)
+        remaining = write.tool_commands
+        patch, epoch = await run_in_thread(self._make_patch, write, cib, write.all_edits)
         if patch is not None:
-            if any(each.edit and not each.edit.lasts for each in all_edits):
-                await self.life.show()
-            try:
-                own_stage = Stage.PREPARING if rest and not edits else stage
-                await self._patch(patch, epoch, edits, own_stage)
-                if rest and self._epoch != epoch + 1:
-                    await require_only_patched(self.backend, cib, patch, rest)
-            except (Unreachable, TimedOut) as error:
-                # Only the answer may have been lost. A patch takes effect whole, and only once.
-                await self.backend.wait_for_answer()
-                await self.backend.refresh()
-                if self.cluster.stale_pacemaker() is not None:
-                    raise
-                now = await self.backend.configuration()
-                missing, _ = await run_in_thread(make_patch, now, edits or guards)
-                if missing is not None:
-                    raise Outdated(error.what) from error
-            except NotPermitted as error:
-                is_one = any(each.edit and each.edit.write for each in wanted)
-                if (guards and safeguards.doubt is None) or not wanted or is_one:
-                    raise
-                if guards:
-                    self.say(
-                        Stage.PREPARING,
-                        f"the migration is not protected: {error.what}",
-                        is_note=True,
-                    )
-                rest = [*wanted]  # Pacemaker's tools may be allowed, and they write no record
-        if rest and patch is not None and self.cluster.migrations and not was_migrating:
-            raise Outdated("a migration has begun meanwhile")
-        for command in rest:
-            await self._use_tool(command, stage)
+            if any(each.edit and not each.edit.lasts for each in write.all_edits):
+                await self.life.show()  # A record without a heartbeat would look abandoned.
+            if not await self._try_patch(write, cib, patch, epoch):
+                # Pacemaker's tools may be allowed, and they write no record.
+                remaining = list(write.wanted)
+            if remaining and self.cluster.migrations and not was_migrating:
+                raise Outdated("a migration has begun meanwhile")
+        for command in remaining:
+            await self._send_tool_command(command, write.stage)
 
-    async def _use_tool(self, command: Command, stage: Stage) -> None:
+    def _make_patch(
+        self, write: Write, cib: bytes, edits: Sequence[Command]
+    ) -> tuple[Command | None, int]:
+        """Return the patch that makes these edits and reverts the write's records, and the epoch
+        that it is for. The patch is `None` if nothing would change."""
+        editor = Editor(cib, self.life.owner)
+        patch = editor.write(
+            edits, write.reverted, write.safeguards.denied, followed_by=write.tool_commands
+        )
+        return patch, editor.epoch
+
+    async def _try_patch(self, write: Write, cib: bytes, patch: Command, epoch: int) -> bool:
+        """Send a write's patch. Return `False` if this login may not, and the write can do without
+        it. Raises `Outdated` if the write has to be made again."""
+        only_prepares = bool(write.tool_commands) and not write.edits
+        stage = Stage.PREPARING if only_prepares else write.stage
+        try:
+            await self._send_patch(patch, epoch, write.edits, stage)
+            if write.tool_commands and self._epoch != epoch + 1:
+                # Somebody else has written too, and the tools do not check the epoch.
+                await require_only_patched(self.backend, cib, patch, write.tool_commands)
+        except (Unreachable, TimedOut) as error:
+            # Only the answer may have been lost. A patch takes effect whole, and only once.
+            await self.backend.wait_for_answer()
+            await self.backend.refresh()
+            if self.cluster.stale_pacemaker() is not None:
+                raise
+            if not await self._has_taken_effect(write):
+                raise Outdated(error.what) from error
+        except NotPermitted as error:
+            if not write.can_do_without_patch:
+                raise
+            if write.safeguard_edits:
+                warning = f"the migration is not protected: {error.what}"
+                self.say(Stage.PREPARING, warning, is_note=True)
+            return False
+        return True
+
+    async def _has_taken_effect(self, write: Write) -> bool:
+        """Return whether the present CIB already contains the write's edits."""
+        cib = await self.backend.configuration()
+        edits = write.edits or write.safeguard_edits
+        missing, _ = await run_in_thread(self._make_patch, write, cib, edits)
+        return missing is None
+
+    async def _send_tool_command(self, command: Command, stage: Stage) -> None:
         """Send a command. Raises `Outdated` if its answer was lost and it is safe to repeat."""
         try:
             await self._send(command, stage)
@@ -161,7 +224,7 @@ class Sender(Waiter, frozen=True):
             await asyncio.sleep(_AGAIN_AFTER_S)
             raise Outdated(error.what) from error
 
-    async def _patch(
+    async def _send_patch(
         self, patch: Command, epoch: int, edits: Sequence[Command], stage: Stage
     ) -> None:
         """Send a patch, and wait until the cluster state shows the new epoch."""
@@ -172,6 +235,8 @@ class Sender(Waiter, frozen=True):
             raise Outdated(f"{patch.name} has had no effect")
 
     async def _send(self, command: Command, stage: Stage, edits: Sequence[Command] = ()) -> None:
+        """Report a command, journal it, and hand it to the `Writer`. `edits`: the parts of a
+        patch."""
         writer = self.backend.writer
         if not isinstance(writer, Writer):
             raise read_only_error()
@@ -189,8 +254,12 @@ class Sender(Waiter, frozen=True):
 
     @property
     def _subject(self) -> str:
-        return self.subject or (self.entry.intent.resource if self.entries else "")
+        """The VM that progress reports name; empty if there is none."""
+        if self.subject:
+            return self.subject
+        return self.entry.intent.resource if self.entries else ""
 
 
 def read_only_error() -> Refused:
+    """Return the refusal of a change under `--read-only`."""
     return Refused("vmferry was started read-only", fix="start it without --read-only")

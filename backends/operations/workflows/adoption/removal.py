@@ -21,7 +21,8 @@ from backends.model.commands import (
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.operations.progress import Stage
-from backends.operations.sending.run import PROBED_WITHIN_S, Run
+from backends.operations.sending.old_histories import PROBED_WITHIN_S
+from backends.operations.sending.run import Run
 from backends.pacemaker.cib.references import Removal, plan_removal
 
 

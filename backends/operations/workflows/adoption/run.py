@@ -25,7 +25,8 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.proposal import Proposal
 from backends.operations.planning.spec import OperationSpec, PastAction
 from backends.operations.progress import Stage
-from backends.operations.sending.run import PROBED_WITHIN_S, Run
+from backends.operations.sending.old_histories import PROBED_WITHIN_S
+from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.workflows.adoption.agent import explain_disagreement
 from backends.operations.workflows.adoption.release import propose_release

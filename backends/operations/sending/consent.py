@@ -1,0 +1,131 @@
+"""The part of a `Run` that refuses a write which harms a guest without the operator's consent."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from typing import Self
+
+from backends.analysis.hosts import find_acting_nodes
+from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
+from backends.model.change import Hold
+from backends.model.consent import AcceptedLoss
+from backends.model.errors import Refused
+from backends.model.plan import Action, Command
+from backends.model.replace import replace
+from backends.operations.checks.facts import require_checked, require_live, require_newest_data
+from backends.operations.checks.hold_release import Keep, Release, examine_release, list_held
+from backends.operations.checks.libvirt_down import why_target_is_fenced
+from backends.operations.checks.losses import find_losses, is_start_at_home, require_accepted
+from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
+from backends.operations.progress import Stage
+from backends.operations.sending.sender import Sender
+
+
+class ConsentChecker(Sender, frozen=True, kw_only=True):
+    """What the operator has consented to, and the checks that compare a write with it."""
+
+    unchecked: Collection[str] = ()
+    """The VMs that may move without an answer about their data."""
+    stoppable: Collection[str] = ()
+    """The guests that may stop."""
+    expected_to_fail: Collection[str] = ()
+    """Further VMs whose migration is tried even if it is expected to fail."""
+    overcommitted: Collection[str] = ()
+    """The VMs whose plan says that the target has too little memory."""
+    losses: Collection[AcceptedLoss] = ()
+    """The losses of state that the operator has accepted."""
+    restarting: Collection[str] = ()
+    """The VMs that are stopped by one write, and started again by a later one."""
+
+    def allowing(self, stoppable: Collection[str]) -> Self:
+        """Return a copy that may stop these guests, and no others."""
+        return replace(self, stoppable=stoppable)
+
+    async def _simulate_and_check(self, commands: Sequence[Command]) -> tuple[Action, ...]:
+        """Return what Pacemaker would do after these commands. Raises `Refused` if that stops a
+        guest without consent, gets a node fenced, or includes an unsafe move or start."""
+        if not commands:
+            return ()
+        hold_ended_by = {hold.end: hold for hold in list_held(self.cluster.records)}
+        if all(each in hold_ended_by for each in commands):
+            # The end of a hold has rules of its own, which let a failover pass.
+            return await self.require_release([hold_ended_by[each] for each in commands])
+
+        actions = await predict_side_effects(self.backend, commands, at_once=True)
+        stopped = stopped_guests(self.cluster, actions)
+        if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
+            raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
+
+        diverted = await predict_diverted_starts(self.backend, commands)
+        caused = (*actions, *diverted)
+        await self.backend.wait_for_libvirt(find_acting_nodes(self.cluster, caused))
+        if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, caused):
+            raise Refused(why, fix="get libvirt to work there first")
+        if why := why_target_is_fenced(self.cluster, actions, stopped):
+            raise Refused(why)
+
+        # A diverted VM is down or is restarted anyway, so its stop needs no consent.
+        stoppable = [*self.stoppable, *(each.resource for each in diverted)]
+        await self.allowing(stoppable).require_live(caused)
+        return actions
+
+    async def require_live(self, actions: Sequence[Action]) -> None:
+        """Raises `Refused` if a move or a start among these would lose data, or if a move would
+        fail without consent."""
+        await require_newest_data(
+            self.backend, (each for each in actions if each.resource not in self.unchecked)
+        )
+        targets = {
+            action.resource: action.target
+            for action in actions
+            if action.target and action.source not in (None, action.target)
+        }
+        await require_live(
+            self.backend,
+            targets,
+            self.report,
+            {*self.stoppable, *self.expected_to_fail},
+            does_not_fit=self.overcommitted,
+            unchecked=self.unchecked,
+        )
+
+    async def _require_accepted_losses(self, actions: Sequence[Action]) -> None:
+        """Ask the nodes what guests would lose by these actions now. Raises `Refused` if that is
+        more than the operator has accepted, or if one is stopped for a start that cannot work."""
+        # The stop has already lost whatever such a start lacks. A refusal would only keep it down.
+        judged = [each for each in actions if not is_start_at_home(self.cluster, each)]
+        stopped = stopped_guests(self.cluster, actions)
+        losses = await find_losses(self.backend, stopped, judged, restarting=self.restarting)
+        if losses.refusal is not None:
+            raise Refused(losses.refusal)
+        require_accepted(losses.known, self.losses)
+        if any(vm not in self.unchecked for vm in stopped):
+            require_checked(losses.not_checked)
+        for doubt in losses.not_checked:
+            self.say(Stage.PREPARING, f"not checked: {doubt}", is_note=True)
+
+    async def require_release(
+        self, holds: Sequence[Hold], *, source: str | None = None, edits: Sequence[Command] = ()
+    ) -> tuple[Action, ...]:
+        """Return what Pacemaker does when these holds end. Raises `Refused` if they may not."""
+        release = Release(holds, self.stoppable, self.unchecked, source=source, edits=edits)
+        verdict = await examine_release(self.backend, release)
+        if isinstance(verdict, Keep):
+            raise Refused(f"Pacemaker would {verdict.why}")
+        return verdict.actions
+
+    async def _add_releases(
+        self, holds: Sequence[Hold], wanted: list[Command], actions: tuple[Action, ...]
+    ) -> tuple[list[Command], tuple[Action, ...]]:
+        """Return a write's commands and actions, extended by the end of the holds that may end.
+
+        The holds are tried together, then one by one. Those that must stay keep their records.
+        """
+        with suppress(Refused):
+            actions = await self.require_release(holds, edits=wanted)
+            return [*(hold.end for hold in holds), *wanted], actions
+        if len(holds) > 1:
+            for each in holds:
+                wanted, actions = await self._add_releases([each], wanted, actions)
+        return wanted, actions
