@@ -6,6 +6,7 @@ Source: "Domain XML format" of libvirt.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import lru_cache
 
 from lxml import etree
 
@@ -60,6 +61,8 @@ def parse_document(xml: str) -> etree._Element:
     return root
 
 
+# An operation examines the same guests several times. A large cluster would take too much memory.
+@lru_cache(maxsize=128)
 def parse_domain(xml: str | None) -> Domain | None:
     """Parse one document; return `None` if it is no domain."""
     try:

@@ -10,7 +10,6 @@ import pickle
 import sys
 from collections import OrderedDict
 from collections.abc import Callable
-from copy import deepcopy
 from dataclasses import fields
 from functools import wraps
 from hashlib import sha1
@@ -19,21 +18,16 @@ from typing import Any
 
 import msgspec
 
-from backends.clusters.simulated import cib
-from backends.clusters.simulated.state import State
 from backends.doctor.context import CheckContext
-from backends.model.replace import replace
 from simulation.processes import get_current_user
 
 _PURE = (
     "audit.survey:_read_fencing",
-    "clusters.simulated.cib:cib",
     "doctor.examine:judge",
     "doctor.examine:probes_by_node",
     "doctor.resources:parse_configuration",
     "doctor.resources:parse_vms",
     "doctor.script:script",
-    "domain.parser:parse_domain",
     "operations.planning.commands:list_writes",
 )
 """Functions in `backends`. Each result depends only on the arguments and on the user's name, and no
@@ -47,21 +41,6 @@ def cache_pure_functions() -> None:
     for name in _PURE:
         function = resolve_name(f"backends.{name}")
         _replace_everywhere(function, _cache(function))
-    build = _cache(cib.configuration_element)
-    _replace_everywhere(cib.configuration_element, lambda s: deepcopy(build(_drop_status(s))))
-
-
-def _drop_status(state: State) -> State:
-    """Return the state without what changes all the time and is no part of the configuration."""
-    return replace(
-        state,
-        **dict.fromkeys(("now", "version", "signs", "busy", "unsettled", "touched", "new_loads")),
-        hosts={name: replace(each, tells=None, call_id=None) for name, each in state.hosts.items()},
-        guests={
-            name: replace(each, activity=None, history=None, cpu_percent=None, completed_job=None)
-            for name, each in state.guests.items()
-        },
-    )
 
 
 def _cache(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -83,8 +62,6 @@ def _cache(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _list_contents(argument: object) -> object:
-    if isinstance(argument, State):
-        return replace(argument, random=None, logs=None)
     if isinstance(argument, CheckContext):
         return [getattr(argument, each.name) for each in fields(argument) if each.repr]
     return argument

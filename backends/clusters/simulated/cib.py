@@ -5,7 +5,8 @@ Its status section has the nodes and their operation history.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from functools import lru_cache
 
 from lxml import etree
 
@@ -13,24 +14,30 @@ from backends.clusters.simulated.op_history import MONITOR
 from backends.clusters.simulated.probes import config_file, is_valid_in_xml
 from backends.clusters.simulated.resources import FENCING, instance_of
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, State
+from backends.clusters.simulated.xml_text import write_element
 from backends.model.cluster import ConstraintKind, Operation
 from backends.model.shutdown import SHUTDOWN
 
 _MONITORED_EVERY_MS = 10_000
+_VM_AGENT = {"class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
 
 
-def status(root: etree._Element, state: State) -> None:
-    """Add the status section to the CIB."""
-    section = etree.SubElement(root, "status")
-    sections = {}
+def _list_guests(state: State) -> list[Guest]:
+    """Return the guests whose names a CIB can hold."""
+    return [guest for guest in tuple(state.guests.values()) if is_valid_in_xml(guest.id)]
+
+
+def _write_status(state: State) -> str:
+    histories: dict[str, list[str]] = {}
+    for guest in _list_guests(state):
+        for node, history in _write_histories(guest):
+            histories.setdefault(node, []).append(history)
+    nodes = []
     for host in state.hosts.values():
-        node = etree.SubElement(section, "node_state", _node(host))
-        lrm = etree.SubElement(node, "lrm", {"id": host.id})
-        sections[host.name] = etree.SubElement(lrm, "lrm_resources")
-    for guest in tuple(state.guests.values()):
-        if is_valid_in_xml(guest.id):
-            for name in {where for where, _ in tuple(guest.history)} & sections.keys():
-                _done(sections[name], guest, name)
+        resources = write_element("lrm_resources", {}, histories.get(host.name, ()))
+        lrm = write_element("lrm", {"id": host.id}, [resources])
+        nodes.append(write_element("node_state", _node(host), [lrm]))
+    return write_element("status", {}, nodes)
 
 
 def _node(host: Host) -> dict[str, str]:
@@ -46,21 +53,21 @@ def _node(host: Host) -> dict[str, str]:
     }
 
 
-def _done(resources: etree._Element, guest: Guest, node: str) -> None:
-    done = [(slot, op) for (where, slot), op in tuple(guest.history.items()) if where == node]
-    if not done:
-        return
-    words = {"id": guest.id, "class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
-    resource = etree.SubElement(resources, "lrm_resource", words)
-    for slot, operation in done:
-        etree.SubElement(resource, "lrm_rsc_op", _entry(guest, slot, operation))
+def _write_histories(guest: Guest) -> Iterator[tuple[str, str]]:
+    """Yield each node that has an operation history of this VM, with that history."""
+    by_node: dict[str, list[str]] = {}
+    for (node, slot), operation in tuple(guest.history.items()):
+        by_node.setdefault(node, []).append(_write_history_entry(guest.id, slot, operation))
+    for node, entries in by_node.items():
+        yield node, write_element("lrm_resource", {"id": guest.id, **_VM_AGENT}, entries)
 
 
-def _entry(guest: Guest, slot: str, operation: Operation) -> dict[str, str]:
+@lru_cache(maxsize=1024)
+def _write_history_entry(vm: str, slot: str, operation: Operation) -> str:
     interval = _MONITORED_EVERY_MS if slot == MONITOR else 0
     key = f"{operation.call_id}:1:0:simulated"
     entry = {
-        "id": f"{guest.id}_{slot}_{interval}",
+        "id": f"{vm}_{slot}_{interval}",
         "operation": operation.task,
         "call-id": str(operation.call_id),
         "rc-code": str(operation.rc),
@@ -73,7 +80,8 @@ def _entry(guest: Guest, slot: str, operation: Operation) -> dict[str, str]:
         "exit-reason": operation.exit_reason,
     }
     ends = {"migrate_source": operation.source, "migrate_target": operation.target}
-    return entry | {name: node for name, node in ends.items() if node is not None}
+    entry |= {name: node for name, node in ends.items() if node is not None}
+    return write_element("lrm_rsc_op", entry)
 
 
 FENCE_PASSWORD = "S1mulated-not-to-be-seen"
@@ -81,61 +89,82 @@ FENCE_PASSWORD = "S1mulated-not-to-be-seen"
 
 
 def cib(state: State) -> bytes:
-    """The CIB of this cluster, as `cibadmin --query` would print it."""
-    root = etree.Element("cib", _head(state))
-    root.append(configuration_element(state))
-    status(root, state)
-    return etree.tostring(root)
+    """Return the CIB of this cluster, as `cibadmin --query` would print it."""
+    head = _head(state)
+    sections = [_write_configuration(state), _write_status(state)]
+    return write_element("cib", head, sections).encode()
 
 
 def configuration_element(state: State) -> etree._Element:
-    configuration = etree.Element("configuration")
-    options = etree.SubElement(configuration, "crm_config")
-    limit = {} if state.migration_limit is None else {"migration-limit": str(state.migration_limit)}
-    resting = {"maintenance-mode": "true"} if state.maintenance else {}
-    policy = {"no-quorum-policy": state.no_quorum_policy}
-    probes = {} if state.startup_probes else {"enable-startup-probes": "false"}
-    set_ = {"cluster-name": state.name, "stonith-enabled": "true"}
-    set_ |= policy | limit | resting | probes
-    _pairs(options, "cluster_property_set", "options", set_)
-    nodes = etree.SubElement(configuration, "nodes")
-    for host in state.hosts.values():
-        node = etree.SubElement(nodes, "node", {"id": host.id, "uname": host.name})
-        said = {"standby": host.standby, "maintenance": host.maintenance}
-        words = {word: "on" for word, true in said.items() if true} | host.attributes
-        _pairs(node, "instance_attributes", f"node-{host.id}", words)
-    resources = etree.SubElement(configuration, "resources")
-    constraints = etree.SubElement(configuration, "constraints")
+    """Return the configuration section of the CIB as a tree."""
+    return etree.fromstring(_write_configuration(state))
+
+
+def _write_configuration(state: State) -> str:
+    guests = _list_guests(state)
+    sections = [
+        write_element("crm_config", {}, [_write_options(state)]),
+        write_element("nodes", {}, map(_write_node, state.hosts.values())),
+        write_element("resources", {}, _write_resources(state, guests)),
+        write_element("constraints", {}, _write_constraints(state, guests)),
+        write_element("tags", {}, _write_tags(guests)),
+    ]
+    return write_element("configuration", {}, sections)
+
+
+def _write_options(state: State) -> str:
+    options = {
+        "cluster-name": state.name,
+        "stonith-enabled": "true",
+        "no-quorum-policy": state.no_quorum_policy,
+    }
+    if state.migration_limit is not None:
+        options["migration-limit"] = str(state.migration_limit)
+    if state.maintenance:
+        options["maintenance-mode"] = "true"
+    if not state.startup_probes:
+        options["enable-startup-probes"] = "false"
+    return _write_set("cluster_property_set", "options", options)
+
+
+def _write_node(host: Host) -> str:
+    modes = {"standby": host.standby, "maintenance": host.maintenance}
+    pairs = {mode: "on" for mode, is_on in modes.items() if is_on} | host.attributes
+    attributes = _write_set("instance_attributes", f"node-{host.id}", pairs)
+    return write_element("node", {"id": host.id, "uname": host.name}, [attributes])
+
+
+def _write_resources(state: State, guests: list[Guest]) -> Iterator[str]:
     fencing = {"id": FENCING, "class": "stonith", "type": "fence_ipmilan"}
-    device = etree.SubElement(resources, "primitive", fencing)
-    parameters = {"passwd": FENCE_PASSWORD, "pcmk_host_list": " ".join(state.hosts)}
-    _pairs(device, "instance_attributes", "fencing-params", parameters)
-    _meta(state, device)
+    pairs = {"passwd": FENCE_PASSWORD, "pcmk_host_list": " ".join(state.hosts)}
+    parameters = _write_set("instance_attributes", "fencing-params", pairs)
+    yield write_element("primitive", fencing, [parameters, *_write_meta(state, FENCING)])
     for name in state.clones:
-        clone = etree.SubElement(resources, "clone", {"id": name})
         words = {"id": instance_of(name), "class": "systemd", "type": "remote-fs.target"}
-        _meta(state, etree.SubElement(clone, "primitive", words))
-        _meta(state, clone)
-    for guest in tuple(state.guests.values()):
-        if is_valid_in_xml(guest.id):
-            _vm(resources, guest, state)
-            _dependencies(constraints, guest)
+        instance = write_element("primitive", words, _write_meta(state, instance_of(name)))
+        yield write_element("clone", {"id": name}, [instance, *_write_meta(state, name)])
+    for guest in guests:
+        if guest.group is None:
+            yield _write_vm(state, guest)
+        else:
+            yield _write_group(state, guest.group, guest)
+
+
+def _write_constraints(state: State, guests: list[Guest]) -> Iterator[str]:
+    for guest in guests:
+        yield from _write_dependencies(guest)
     for location in tuple(state.constraints):
         if is_valid_in_xml(location.vm):
-            _location(constraints, location)
-    constraints.extend(map(etree.fromstring, state.rules.values()))
-    _add_tags(configuration, state)
-    return configuration
+            yield _write_location(location)
+    for rule in tuple(state.rules.values()):
+        yield etree.tostring(etree.fromstring(rule)).decode()
 
 
-def _add_tags(configuration: etree._Element, state: State) -> None:
-    section = etree.SubElement(configuration, "tags")
-    guests = [guest for guest in tuple(state.guests.values()) if is_valid_in_xml(guest.id)]
+def _write_tags(guests: list[Guest]) -> Iterator[str]:
     for name in sorted({name for guest in guests for name in guest.tags}):
-        tag = etree.SubElement(section, "tag", id=name)
-        for guest in guests:
-            if name in guest.tags:
-                etree.SubElement(tag, "obj_ref", id=guest.id)
+        tagged = [guest.id for guest in guests if name in guest.tags]
+        references = [write_element("obj_ref", {"id": vm}) for vm in tagged]
+        yield write_element("tag", {"id": name}, references)
 
 
 def _head(state: State) -> dict[str, str]:
@@ -154,14 +183,15 @@ def _head(state: State) -> dict[str, str]:
     }
 
 
-def _meta(state: State, element: etree._Element) -> None:
-    ordinary, *further = list_meta_sets(state, element.get("id", "")).items()
-    _pairs(element, "meta_attributes", *ordinary)
+def _write_meta(state: State, resource: str) -> Iterator[str]:
+    """Yield a resource's ordinary set of meta attributes, and then those of vmferry's records."""
+    ordinary, *further = list_meta_sets(state, resource).items()
+    yield _write_set("meta_attributes", *ordinary)
     for set_id, pairs in further:
-        nvset = etree.SubElement(element, "meta_attributes", id=set_id, score="INFINITY")
+        written = []
         for key, value in pairs.items():
-            pair_id = f"{set_id}-{key.removeprefix('vmferry-')}"
-            etree.SubElement(nvset, "nvpair", id=pair_id, name=key, value=value)
+            written.append(_write_pair(f"{set_id}-{key.removeprefix('vmferry-')}", key, value))
+        yield write_element("meta_attributes", {"id": set_id, "score": "INFINITY"}, written)
 
 
 def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
@@ -201,27 +231,27 @@ def _without(pairs: Mapping[str, str], names: Collection[str]) -> dict[str, str]
 
 
 def resource_element(state: State, name: str) -> etree._Element:
-    """A VM as the CIB has it; of any other resource, the meta attributes."""
-    parent = etree.Element("resources")
+    """Return a VM as the CIB has it; of any other resource, the meta attributes."""
     if name in state.guests:
-        _vm(parent, state.guests[name], state)
-        return [*parent.iter("primitive")][-1]
-    _meta(state, element := etree.SubElement(parent, "primitive", id=name))
-    return element
+        primitive = _write_vm(state, state.guests[name])
+    else:
+        primitive = write_element("primitive", {"id": name}, _write_meta(state, name))
+    return etree.fromstring(primitive)
 
 
-def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
-    parent = resources
-    if guest.group is not None:
-        parent = etree.SubElement(resources, "group", {"id": guest.group})
-        _meta(state, parent)
-        for name in guest.companions:
-            words = {"id": name, "class": "ocf", "provider": "heartbeat", "type": "IPaddr2"}
-            _meta(state, etree.SubElement(parent, "primitive", words))
-    words = {"id": guest.id, "class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
+def _write_group(state: State, group: str, guest: Guest) -> str:
+    children = [*_write_meta(state, group)]
+    for name in guest.companions:
+        words = {"id": name, "class": "ocf", "provider": "heartbeat", "type": "IPaddr2"}
+        children.append(write_element("primitive", words, _write_meta(state, name)))
+    children.append(_write_vm(state, guest))
+    return write_element("group", {"id": group}, children)
+
+
+def _write_vm(state: State, guest: Guest) -> str:
+    words = {"id": guest.id, **_VM_AGENT}
     if guest.description is not None:
         words["description"] = guest.description
-    primitive = etree.SubElement(parent, "primitive", words)
     parameters = {
         "config": config_file(guest),
         "hypervisor": "qemu:///system",
@@ -230,11 +260,17 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
     if guest.migration_speed_bytes_per_s:
         parameters["migration_speed"] = str(guest.migration_speed_bytes_per_s // MiB)
     parameters |= guest.parameters
-    _pairs(primitive, "instance_attributes", f"{guest.id}-params", parameters)
-    _meta(state, primitive)
-    operations = etree.SubElement(primitive, "operations")
-    monitor = {"id": f"{guest.id}-monitor", "name": MONITOR}
-    etree.SubElement(operations, "op", monitor, interval=f"{_MONITORED_EVERY_MS // 1000}s")
+    children = [
+        _write_set("instance_attributes", f"{guest.id}-params", parameters),
+        *_write_meta(state, guest.id),
+        write_element("operations", {}, _write_operations(guest)),
+    ]
+    return write_element("primitive", words, children)
+
+
+def _write_operations(guest: Guest) -> Iterator[str]:
+    interval = f"{_MONITORED_EVERY_MS // 1000}s"
+    yield write_element("op", {"interval": interval, "id": f"{guest.id}-monitor", "name": MONITOR})
     for name, timeout_s, on_fail in (
         ("stop", guest.stop_timeout_s, guest.stop_on_fail),
         ("migrate_to", guest.migrate_to_timeout_s, guest.on_fail),
@@ -242,36 +278,44 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
     ):
         tuning = guest.tuning if name == "migrate_to" else {}
         lasting = guest.migration_parameters if name == "migrate_to" else {}
-        if timeout_s is not None or on_fail is not None or tuning or lasting:
-            words = {"id": guest.operation_id(name), "name": name, "interval": "0s"}
-            op = etree.SubElement(operations, "op", words)
-            if timeout_s is not None:
-                op.set("timeout", f"{timeout_s:g}s")
-            if on_fail is not None:
-                op.set("on-fail", on_fail)
-            _pairs(op, "instance_attributes", f"{words['id']}-parameters", lasting)
-            _pairs(op, "instance_attributes", f"vmferry-{guest.id}-tuning", tuning)
+        if timeout_s is None and on_fail is None and not tuning and not lasting:
+            continue  # The defaults need no element.
+        words = {"id": guest.operation_id(name), "name": name, "interval": "0s"}
+        if timeout_s is not None:
+            words["timeout"] = f"{timeout_s:g}s"
+        if on_fail is not None:
+            words["on-fail"] = on_fail
+        sets = [
+            _write_set("instance_attributes", f"{words['id']}-parameters", lasting),
+            _write_set("instance_attributes", f"vmferry-{guest.id}-tuning", tuning),
+        ]
+        yield write_element("op", words, sets)
 
 
-def _location(constraints: etree._Element, location: Location) -> None:
+def _write_location(location: Location) -> str:
     score = "INFINITY" if location.kind is ConstraintKind.PREFER else "-INFINITY"
     words = {"id": location.id, "rsc": location.vm, "role": "Started", "node": location.node}
-    etree.SubElement(constraints, "rsc_location", {**words, "score": score})
+    return write_element("rsc_location", {**words, "score": score})
 
 
-def _dependencies(constraints: etree._Element, guest: Guest) -> None:
+def _write_dependencies(guest: Guest) -> Iterator[str]:
     for first in (*guest.needs, *guest.after):
         words = {"id": f"order-{first}-{guest.id}", "first": first, "then": guest.id}
-        etree.SubElement(constraints, "rsc_order", words)
+        yield write_element("rsc_order", words)
     for other, score in ((guest.colocated_with, "INFINITY"), (guest.apart_from, "-INFINITY")):
         if other is not None:
             words = {"id": f"with-{guest.id}", "rsc": guest.id, "with-rsc": other, "score": score}
-            etree.SubElement(constraints, "rsc_colocation", words)
+            yield write_element("rsc_colocation", words)
 
 
-def _pairs(parent: etree._Element, kind: str, name: str, pairs: Mapping[str, str]) -> None:
+def _write_set(kind: str, set_id: str, pairs: Mapping[str, str]) -> str:
+    """Return a set of attributes, or nothing if it would be empty."""
     if not pairs:
-        return
-    block = etree.SubElement(parent, kind, {"id": name})
-    for key, value in pairs.items():
-        etree.SubElement(block, "nvpair", {"id": f"{name}-{key}", "name": key, "value": value})
+        return ""
+    written = [_write_pair(f"{set_id}-{key}", key, value) for key, value in pairs.items()]
+    return write_element(kind, {"id": set_id}, written)
+
+
+@lru_cache(maxsize=1024)
+def _write_pair(pair_id: str, name: str, value: str) -> str:
+    return write_element("nvpair", {"id": pair_id, "name": name, "value": value})

@@ -179,7 +179,7 @@ def _one_domain(state: State, host: Host, probe: Probe) -> str:
 
 def is_valid_in_xml(name: str) -> bool:
     """Whether a real cluster could have this name: XML 1.0 has no control characters."""
-    return all(character >= " " for character in name)
+    return name.isprintable() or all(character >= " " for character in name)
 
 
 def _domain(guest: Guest) -> str:
