@@ -7,7 +7,9 @@ import asyncio
 import pytest
 from textual._compositor import Compositor
 from textual.css.model import RuleSet
+from textual.css.styles import RenderStyles
 from textual.css.stylesheet import Stylesheet
+from textual.dom import DOMNode
 from textual.pilot import Pilot
 
 _FRAMES_S = 0.05
@@ -23,6 +25,35 @@ def _parse_once(sheet: Stylesheet, *source: object, **options: object) -> list[R
     if key not in _parsed:
         _parsed[key] = _parse_rules(sheet, *source, **options)
     return _parsed[key]
+
+
+class _StylesOnDemand(dict[str, RenderStyles]):
+    """The styles of a widget's component classes. Textual works out all of them after each change
+    of the focus, though few are drawn."""
+
+    def __init__(self, sheet: Stylesheet, node: DOMNode) -> None:
+        self._sheet = sheet
+        self._node = node
+        self._names = node._get_component_classes()
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._names
+
+    def __missing__(self, name: str) -> RenderStyles:
+        component = DOMNode(classes=name)
+        component._attach(self._node)
+        self._sheet.apply(component)
+        self[name] = component.styles
+        return component.styles
+
+
+def _style_components_on_demand(sheet: Stylesheet, node: DOMNode) -> None:
+    if not node._get_component_classes():
+        return
+    used = node._component_styles
+    node._component_styles = _StylesOnDemand(sheet, node)
+    if any(node._component_styles[name] != styles for name, styles in used.items()):
+        node.refresh()
 
 
 def _paint_nothing(compositor: Compositor, *_: object, **__: object) -> None:
@@ -50,3 +81,4 @@ def headless(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(Pilot, "_wait_for_screen", _until_received)
     if not request.node.get_closest_marker("painted"):
         monkeypatch.setattr(Compositor, "render_update", _paint_nothing)
+        monkeypatch.setattr(Stylesheet, "_process_component_classes", _style_components_on_demand)

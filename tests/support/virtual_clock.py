@@ -49,6 +49,8 @@ class VirtualLoop(LoopTimeEventLoop, asyncio.SelectorEventLoop):
                 monotonic=lambda: _UPTIME_S + self.time(),
             )
         )
+        # Returning memory to the system takes long in a process that has run thousands of tests.
+        self._patches.enter_context(patch("backends.aio.threads._trim_now", lambda: None))
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:
         """Without a thread, whose end would depend on the machine. The work takes no time."""

@@ -31,7 +31,10 @@ def _name(file: Path) -> str:
 
 
 MODULES = _modules()
-TREES = {name: ast.parse(file.read_text()) for name, file in MODULES.items()}
+
+
+def _parse(name: str) -> ast.Module:
+    return ast.parse(MODULES[name].read_text())
 
 
 def _imported(tree: ast.Module) -> Iterator[tuple[str, str]]:
@@ -47,7 +50,7 @@ def _imported(tree: ast.Module) -> Iterator[tuple[str, str]]:
 
 def _needs(name: str) -> set[str]:
     """The modules of the project that are imported when this one is."""
-    found = {full for _, full in _imported(TREES[name])}
+    found = {full for _, full in _imported(_parse(name))}
     within = {full if full in MODULES else full.rpartition(".")[0] for full in found}
     return within & MODULES.keys() - {name}
 
@@ -113,9 +116,9 @@ def test_the_page_of_the_architecture_names_functions_and_classes_that_are_there
 def test_operations_and_analysis_never_read_the_arguments_of_a_command() -> None:
     assert not [
         f"{name}:{node.lineno}"
-        for name, tree in TREES.items()
+        for name in MODULES
         if name.startswith(("backends.operations", "backends.analysis"))
-        for node in ast.walk(tree)
+        for node in ast.walk(_parse(name))
         if isinstance(node, ast.Attribute) and node.attr == "argv"
     ]
 
