@@ -2,7 +2,7 @@
 
 import gc
 import signal
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from unittest.mock import patch
 
 import pytest
@@ -31,7 +31,7 @@ if IS_QUICK:
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
-pytest_plugins = ["lab.fixture", "support.engine.tally", "release.plugin"]
+pytest_plugins = ["lab.fixture", "support.engine.tally", "support.quick_run", "release.plugin"]
 
 
 @pytest.fixture(autouse=True)
@@ -41,9 +41,15 @@ def _unchanged_shared_cibs() -> Iterator[None]:
         yield
 
 
-def pytest_collection_finish() -> None:
-    """The collector need not examine the modules and the tests again and again."""
-    gc.freeze()
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector away from the modules and the tests, which stay until the end."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_configure() -> None:

@@ -15,6 +15,7 @@ from simulation.search import seeded, singles
 from simulation.trial import Case, Trial, run
 from simulation.witness import copying
 from support.paths import ROOT
+from support.sizes import sized
 from tui.cli.group import SECTIONS
 
 
@@ -49,6 +50,7 @@ QUICK = {
 )
 def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> None:
     cases = [case for case in singles(operation) if disturbance in dict(case.strikes)]
+    cases = sized(cases, quick=cases[1::4] or cases)
     assert cases
     assert not {str(case): said for case in cases if (said := run(case).complaints)}
 
@@ -155,10 +157,12 @@ def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(monkeypatch) -> None
 
     closing = replace(DISTURBANCES["copy-fails"], strike=close_the_target, blame=Blame.NOTHING)
     monkeypatch.setitem(DISTURBANCES, "closing", closing)
+    copying_ones = ["migrate", "migrate-tied", "evacuate", "unstandby", "clear"]
+    names = sized(list(OPERATIONS), quick=copying_ones)
     # The copy that `abort` meets is not its own.
-    results = [run(Case(0, name, (("closing", 1),))) for name in OPERATIONS if name != "abort"]
+    results = [run(Case(0, name, (("closing", 1),))) for name in names if name != "abort"]
     struck = {each.case.operation: each.complaints for each in results if each.case.strikes}
-    assert {"migrate", "migrate-tied", "evacuate", "unstandby", "clear"} <= struck.keys()
+    assert set(copying_ones) <= struck.keys()
     assert not {name: said for name, said in struck.items() if said}
 
 
