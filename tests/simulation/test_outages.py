@@ -11,6 +11,7 @@ from simulation.search import run
 from simulation.trial import Case
 
 
+@pytest.mark.quick_cases("within-obstacles")
 @pytest.mark.parametrize("outage", OUTAGES)
 def test_undisturbed_the_guests_shut_down_and_run_again(outage: str) -> None:
     result = run(Case(0, outage))
@@ -18,6 +19,7 @@ def test_undisturbed_the_guests_shut_down_and_run_again(outage: str) -> None:
     assert result.possible
 
 
+@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(
     ("outage", "disturbance", "moment"),
     [

@@ -100,6 +100,7 @@ def start_without(site):
     site.world.advance(120)
 
 
+@pytest.mark.quick_cases("fail_twice", "standby_by_hand", "evacuate_partly")
 @pytest.mark.parametrize(
     "displace",
     [
@@ -130,6 +131,7 @@ def test_a_vm_that_was_evacuated_twice_ends_on_its_first_node(site, order):
     assert site.places == site.before
 
 
+@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("displace", [fail_over, standby_by_hand, evacuate])
 def test_a_vm_that_was_moved_away_before_stays_away(site, displace):
     site.type(f"move {site.former[0]} bravo")

@@ -99,6 +99,7 @@ def test_a_paused_rolling_reboot_continues(vmferry, options):
     assert "charlie" in site.locate_guests().values()
 
 
+@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(
     ("comment", "code", "standby"),
     [

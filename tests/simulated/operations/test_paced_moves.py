@@ -82,6 +82,7 @@ async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     assert written_as_planned(backend) == [*map(str, plan.work.commands)]
 
 
+@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("may_delete", [True, False])
 async def test_the_way_back_clears_all_histories_first(backend, journal, monkeypatch, may_delete):
     vms = list_vms(backend)

@@ -353,6 +353,7 @@ POINTS = (
 )
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("point", POINTS)
 async def test_rolling_reboot_continues_after_a_kill_at_any_point(
     backend: SimulatedBackend, journal: Journal, point: str

@@ -42,6 +42,7 @@ async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, mov
     assert await configured(backend) == before
 
 
+@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
 @pytest.mark.parametrize("failing", PAIR)
 @pytest.mark.parametrize("moved", PAIR)
@@ -107,6 +108,7 @@ async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):
         assert rebooted(backend, before).isdisjoint(PAIR)
 
 
+@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("aborted", PAIR)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_the_abort_of_either_copy_ends_the_move(backend, journal, tmp_path, moved, aborted):

@@ -21,6 +21,7 @@ async def undo(backend: Backend, journal: Journal) -> None:
     await confirm_and_run(await propose_undo(Context(backend, journal), past))
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("kind", "name"),
     [

@@ -132,6 +132,7 @@ async def unstandby(context):
     return await propose_unstandby(context, "charlie")
 
 
+@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize(
     "propose", [evacuation, moves, restarts, rolling_reboot, balance, unstandby]
 )
@@ -213,6 +214,7 @@ TAKEN_AWAY = {"stop": stop("gitlab"), "delete": delete("gitlab"), "move": move("
 BEFALLEN = TAKEN_AWAY | {"restart": restart("gitlab"), "power off": power_off("gitlab")}
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("event", BEFALLEN)
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "in the queue"])
 async def test_an_evacuation_goes_on_whatever_befalls_a_queued_vm(context, event, is_at_plan):
@@ -306,6 +308,7 @@ def back_up(backend, vm, for_s):
     asyncio.get_running_loop().call_later(for_s, setattr, guest, "job", None)
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("propose", [evacuation, moves, rolling_reboot])
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
 async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at_plan):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import ConstraintKind, Operation
@@ -80,6 +82,7 @@ async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal
         assert (preferred(operator), banned(operator)) == ([], set(KEPT_FROM))
 
 
+@pytest.mark.thorough
 async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -107,6 +110,7 @@ async def test_a_dropped_vm_that_would_return_stays_by_default(backend, journal)
         assert preferred(operator) == ["charlie"]
 
 
+@pytest.mark.thorough
 async def test_of_several_dropped_vms_only_one_that_would_return_is_pinned(backend, journal):
     backend.world.guest("web1").preferences["alpha"] = 500
     backend.world.state.configured()

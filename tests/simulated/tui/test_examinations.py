@@ -76,6 +76,7 @@ async def test_a_report_of_another_configuration_says_so_and_is_renewed(
         )
 
 
+@pytest.mark.thorough
 async def test_one_examination_at_a_time_and_one_more_when_asked_meanwhile(
     journal: Journal,
 ) -> None:
@@ -131,6 +132,7 @@ async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
         assert not operator.sees("not examined")
 
 
+@pytest.mark.thorough
 async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
     journal: Journal,
 ) -> None:
@@ -140,6 +142,7 @@ async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
         await operator.until_sees("✖ not examined: a bug in vmferry")
 
 
+@pytest.mark.thorough
 async def test_a_libvirt_that_comes_and_goes_is_not_examined_each_time(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:

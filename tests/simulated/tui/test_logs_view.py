@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.commands import constraint_commands
@@ -65,6 +67,7 @@ async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -
         assert readers(backend) == 0
 
 
+@pytest.mark.thorough
 async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         corosync_says(backend, "web1 is named here", "and nobody here")
@@ -78,6 +81,7 @@ async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal:
         await operator.until_sees("and nobody here")
 
 
+@pytest.mark.thorough
 async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.open("logs")
@@ -86,6 +90,7 @@ async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) ->
         await operator.until_sees("Result of start operation")
 
 
+@pytest.mark.thorough
 async def test_the_logs_of_a_rebooted_vm_open_at_its_incident(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("REBOOTED")
@@ -107,6 +112,7 @@ async def test_text_of_a_log_is_text_and_repeats_are_folded(
         assert operator.sees("[bold]red[/] ␛[31m ␛]0;x␇")
 
 
+@pytest.mark.thorough
 async def test_the_cursor_stays_on_its_line_while_others_come(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -151,6 +157,7 @@ async def test_filter_source_and_level(backend: SimulatedBackend, journal: Journ
         await operator.until_sees("a detail")
 
 
+@pytest.mark.thorough
 async def test_a_lost_node_leads_to_the_lines_around_its_loss(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -166,6 +173,7 @@ async def test_a_lost_node_leads_to_the_lines_around_its_loss(
         assert operator.sees("around ")
 
 
+@pytest.mark.thorough
 async def test_the_past_has_logs_too(journal: Journal) -> None:
     backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
