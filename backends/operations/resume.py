@@ -77,6 +77,7 @@ class Interrupted(Struct, frozen=True):
 
 
 def spec_of(intent: Intent) -> OperationSpec[Any]:
+    """Return how this kind of operation is described, finished and undone."""
     if not isinstance(intent, UnknownIntent):
         return _BY_INTENT[type(intent)]
     what = f"'{intent.kind}' of {intent.vm or intent.source}"
@@ -84,7 +85,7 @@ def spec_of(intent: Intent) -> OperationSpec[Any]:
 
 
 def describe(intent: Intent) -> str:
-    """The workflow in words, for messages."""
+    """Return the operation in words, for messages."""
     return spec_of(intent).describe(intent)
 
 
@@ -98,7 +99,7 @@ def find_interrupted(backend: Backend, journal: Journal, *, can_ask: bool = Fals
     cluster, entries, unproven = backend.cluster, [], []
     for entry in locked:
         intent, began_here = entry.intent, _began_here(cluster, entry)
-        why = _why_left_alone(intent, True if began_here is None and can_ask else began_here)
+        why = _why_left_alone(intent, began_here, can_ask=can_ask)
         if why is None and (not waits(intent) or is_due(cluster, intent)):
             entries.append(entry)
             if began_here is None:
@@ -113,7 +114,8 @@ def find_interrupted(backend: Backend, journal: Journal, *, can_ask: bool = Fals
     return Interrupted(tuple(entries), tuple(left_alone), tuple(unproven))
 
 
-def _why_left_alone(intent: Intent, began_here: bool | None) -> str | None:
+def _why_left_alone(intent: Intent, began_here: bool | None, *, can_ask: bool) -> str | None:
+    """Return why an interrupted operation is not finished here; `None` if it may be."""
     if began_here is False:
         nodes = intent.fingerprint.nodes if intent.fingerprint is not None else ()
         which = ": ".join(filter(None, (intent.cluster, ", ".join(nodes))))
@@ -121,7 +123,7 @@ def _why_left_alone(intent: Intent, began_here: bool | None) -> str | None:
         return f"{describe(intent)}, on {where}: run vmferry there to finish it"
     if isinstance(finish := spec_of(intent).finish, str):
         return finish
-    if began_here is None:
+    if began_here is None and not can_ask:
         return (
             f"{describe(intent)}, perhaps on another cluster with the same names. On a terminal, "
             "any command that changes the cluster asks whether to finish it here"
@@ -130,7 +132,10 @@ def _why_left_alone(intent: Intent, began_here: bool | None) -> str | None:
 
 
 def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
-    """`None` if the names fit, but neither a recorded operation nor one of its time proves it."""
+    """Return whether the entry's operation began on this cluster.
+
+    `None` if the names fit, but neither a recorded operation nor one of its time proves it.
+    """
     intent = entry.intent
     if (same := recognizes(intent, cluster)) is not None:
         return same
@@ -144,13 +149,31 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
         return is_marked(cluster, intent)
     if intent.fingerprint is None or not intent.fingerprint.operations:
         # Format 1 recorded no more than the VMs concerned, whose history a move replaces.
-        has_node = not isinstance(intent, NodeIntent) or cluster.node(intent.node) is not None
-        return has_node and (not intent.resource or cluster.vm(intent.resource) is not None)
+        return _has_node_and_vm(cluster, intent)
     if not _left_a_trace(cluster, intent):
         return False
-    vms = filter(None, (cluster.vm(each.vm) for each in intent.parts))
-    times = (operation.at or 0.0 for vm in vms for operation in vm.history)
-    return any(abs(at - entry.lines[-1].at) < _SAME_TIME_S for at in times) or None
+    if _has_history_of_same_time(cluster, entry):
+        return True
+    return None
+
+
+def _has_node_and_vm(cluster: Cluster, intent: Intent) -> bool:
+    """Return whether the cluster has the node and the VM that the intent names, if it names any."""
+    if isinstance(intent, NodeIntent) and cluster.node(intent.node) is None:
+        return False
+    return not intent.resource or cluster.vm(intent.resource) is not None
+
+
+def _has_history_of_same_time(cluster: Cluster, entry: JournalEntry) -> bool:
+    """Return whether Pacemaker acted on one of the entry's VMs around the time of its last line."""
+    for part in entry.intent.parts:
+        vm = cluster.vm(part.vm)
+        if vm is None:
+            continue
+        for operation in vm.history:
+            if abs((operation.at or 0.0) - entry.lines[-1].at) < _SAME_TIME_S:
+                return True
+    return False
 
 
 def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
@@ -160,9 +183,13 @@ def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
     for part in intent.parts:
         if (vm := cluster.vm(part.vm)) is None:
             continue
-        to_target = any(each.node == part.target is not None for each in vm.constraints)
-        moved = any(each.target == part.target is not None for each in vm.history)
-        if to_target or moved or vm.own_maintenance not in (None, before):
+        if vm.own_maintenance not in (None, before):
+            return True
+        if part.target is None:
+            continue
+        has_constraint = any(each.node == part.target for each in vm.constraints)
+        was_moved = any(each.target == part.target for each in vm.history)
+        if has_constraint or was_moved:
             return True
     return False
 
@@ -200,10 +227,10 @@ def _nothing_happened(cluster: Cluster, entry: JournalEntry) -> bool:
     if all(note.stage == Stage.PREPARING for note in sent):
         return True
 
-    def elsewhere(history: Sequence[Call]) -> list[Call]:
-        """The history on the target may be deleted before a move is sent. The move itself has left
-        a trace on the source as well."""
+    def without_target(history: Sequence[Call]) -> list[Call]:
+        """Drop the history on the target, which may be deleted before a move is sent. The move
+        itself leaves a trace on the source as well."""
         return [call for call in history if call[0] != intent.destination]
 
     untouched = not vm.constraints and vm.own_maintenance == intent.maintenance
-    return untouched and elsewhere(calls(vm)) == elsewhere(intent.calls)
+    return untouched and without_target(calls(vm)) == without_target(intent.calls)
