@@ -9,7 +9,7 @@ import pytest
 
 from backends.analysis.constraints import clearing_all
 from backends.clusters.simulated import node_faults
-from backends.model import commands
+from backends.model.commands import guest_commands, power_commands
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import forecast_migrations
@@ -128,7 +128,9 @@ def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.Monke
 
 
 async def _destroy_and_prove(run, intent, *more):
-    await run.on_node(commands.power_off(intent.vm, run.cluster.vm(intent.vm).node), Stage.CHANGING)
+    await run.on_node(
+        guest_commands.power_off(intent.vm, run.cluster.vm(intent.vm).node), Stage.CHANGING
+    )
     return await _prove(run, intent, *more)
 
 
@@ -331,7 +333,7 @@ FAULTS_IN_A_POWER_CUT = {
     "a node is powered off by force while Pacemaker runs": (
         {
             f"{_DEADLINE}.run.TimedShutdown._stop_pacemaker": _nothing,
-            f"{_DEADLINE}.run.power_off_node": lambda node, _: commands.systemctl(
+            f"{_DEADLINE}.run.power_off_node": lambda node, _: power_commands.systemctl(
                 node, "poweroff", "--force"
             ),
         },

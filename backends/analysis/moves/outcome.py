@@ -35,7 +35,7 @@ GUARDED = (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED)
 def endangered(cluster: Cluster, vm: str) -> tuple[str, ...]:
     """The other migrating VMs whose guests Pacemaker may restart if the CIB changes now.
 
-    Their targets are nodes where they ran before; see `commands.clear_node_history`. A migration
+    Their targets are nodes where they ran before; see `clear_node_history`. A migration
     that only waits for this VM's is safe, since the change aborts the transition before it begins.
     """
     others = [(cluster.vm(m.vm), m) for m in cluster.migrations if m.vm != vm]

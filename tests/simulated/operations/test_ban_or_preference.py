@@ -9,8 +9,8 @@ import pytest
 from backends.aio.race import cancel
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.commands import node_commands
 from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
@@ -89,7 +89,7 @@ async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal:
         try:
             await until(lambda: (m := backend.cluster.migration("web1")) and m.percent, "a copy")
             target = backend.cluster.migration("web1").target
-            backend.world.execute(commands.standby(target, on=True).argv)
+            backend.world.execute(node_commands.standby(target, on=True).argv)
             await until(lambda: found(backend, "web1").maintenance, "it is guarded")
             await banning
         finally:

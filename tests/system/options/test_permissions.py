@@ -7,7 +7,14 @@ import subprocess
 import pytest
 from lxml import etree
 
-from backends.model import commands
+from backends.model.commands import (
+    constraint_commands,
+    guest_commands,
+    history_commands,
+    node_commands,
+    resource_commands,
+)
+from backends.model.plan import Command
 from backends.pacemaker import acls
 from support.options.recorded_cluster import Tools
 from support.pacemaker.cibs import cib, vm
@@ -23,10 +30,10 @@ ACLS = """<acls>
 <acl_target id="games"><role id="watcher"/></acl_target>
 <acl_target id="man"><role id="mover"/></acl_target>
 </acls>"""
-MOVE, CLEAR = commands.move("vm1", "bravo"), commands.clear("vm1")
-HANDS_OFF, PROBE = commands.set_maintenance("vm1"), commands.reprobe("vm1")
-STANDBY, ABORT = commands.standby("alpha", on=True), commands.abort_job("vm1", "alpha")
-BAN, MAINTAIN = commands.ban("vm1", "bravo"), commands.set_node_maintenance("alpha")
+MOVE, CLEAR = constraint_commands.move("vm1", "bravo"), constraint_commands.clear("vm1")
+HANDS_OFF, PROBE = resource_commands.set_maintenance("vm1"), history_commands.reprobe("vm1")
+STANDBY, ABORT = node_commands.standby("alpha", on=True), guest_commands.abort_job("vm1", "alpha")
+BAN, MAINTAIN = constraint_commands.ban("vm1", "bravo"), node_commands.set_node_maintenance("alpha")
 ALL = (MOVE, CLEAR, BAN, HANDS_OFF, PROBE, STANDBY, MAINTAIN, ABORT)
 
 
@@ -40,7 +47,7 @@ ALL = (MOVE, CLEAR, BAN, HANDS_OFF, PROBE, STANDBY, MAINTAIN, ABORT)
     ],
 )
 def test_what_acls_forbid_is_known_before_anything_is_sent(
-    tools: Tools, user: str, forbidden: tuple[commands.Command, ...] | None
+    tools: Tools, user: str, forbidden: tuple[Command, ...] | None
 ) -> None:
     """Nobody has given lp any permission, so that this user does not see the ACLs either."""
     status = node(1, "alpha", "vm1") + node(2, "bravo", others=("vm1",))
