@@ -44,14 +44,15 @@ async def require_agent(
     if not lacking:
         return ()
     what = f"the resource agent {agent} is not installed on {all_of(lacking)}"
-    fix = _advise(agent, {context.distribution(node) for node in lacking})
+    fix = _advise_installing(agent, {context.distribution(node) for node in lacking})
     misses_guest = intent.is_running and intent.node in lacking
     if misses_guest or len(lacking) == len(hosts):
         raise Refused(what, fix=fix)
     return (f"{what}, so {intent.name} cannot run there; {fix}",)
 
 
-def _advise(agent: str, distributions: Collection[Distribution | None]) -> str:
+def _advise_installing(agent: str, distributions: Collection[Distribution | None]) -> str:
+    """Say how to get the agent, with the package if all nodes have the same distribution."""
     if agent != _STOCK_AGENT:
         return "install it there, or choose another with --agent"
     common = next(iter(distributions)) if len(distributions) == 1 else None
@@ -83,10 +84,12 @@ async def explain_disagreement(backend: Backend, vm: VM, guest_on: Sequence[str]
 
 
 def _has_failed(probe: Operation) -> bool:
+    """Return whether a probe has ended with neither "running" nor "not running" as its result."""
     is_conclusive = probe.status == 0 and probe.rc in (_RUNNING, _NOT_RUNNING)
     return not (probe.pending or is_conclusive)
 
 
 def _to_failure(vm: VM, probe: Operation) -> Failure:
+    """Return a failed probe as a `Failure`, whose cause can be looked up in the logs."""
     result = "not installed" if probe.rc == _NOT_INSTALLED else f"exit code {probe.rc}"
     return Failure(vm.id, probe.node, probe.task, probe.rc, probe.exit_reason or result, probe.at)

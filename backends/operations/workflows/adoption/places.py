@@ -16,7 +16,7 @@ from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.commands import definition_commands
 from backends.model.commands.definition_commands import LIBVIRT_FOLDER
 from backends.model.errors import Refused, Unknown
-from backends.model.findings import Code, Topic
+from backends.model.findings import Code, Finding, Topic
 from backends.model.impact import Start
 from backends.model.plan import Command
 from backends.model.text import all_of, some_of
@@ -27,17 +27,16 @@ from backends.pacemaker.secrets import redact_xml
 
 
 def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> str:
-    """The node where it runs, or whose definition counts. Raises `Unknown` and `Refused`."""
+    """Return the node where the domain runs, or else whose definition counts. Raises `Unknown` and
+    `Refused`."""
     domain, wanted = draft.domain, draft.wishes.node
     running = [node for node, there in found.items() if there.is_running]
     known = {node: there.xml for node, there in found.items() if there.xml}
-    if running[1:]:
+    if len(running) > 1:
         what = f"{domain} runs twice, on {all_of(running)}"
         raise Refused(what, fix="two copies of a guest destroy its disk: end one of them")
     if not known:
-        others = some_of([each.name for node in cluster.nodes for each in node.unmanaged_domains])
-        fix = f"these run without a resource: {others}" if others else "see `virsh list --all`"
-        raise Unknown(f"no node has a domain {domain!r}", fix=fix)
+        raise _explain_unknown_domain(cluster, domain)
     if len({*map(identify, known.values())}) > 1:
         what = f"{all_of(known)} have different domains with the name {domain}"
         raise Refused(what, fix="rename or undefine those that are not meant")
@@ -46,16 +45,31 @@ def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> 
         raise Refused(f"libvirt has {domain} on {all_of(running or known)}, not on {wanted}")
     if len({known[node] for node in homes}) > 1:
         raise Refused(f"{all_of(homes)} define {domain} differently", fix="choose one: --from")
-    for vm in cluster.vms:
-        if vm.domain is None and {*running} & {*vm.nodes}:
-            raise Refused(f"{domain} may belong to {vm.id}, whose definition could not be read")
+    _require_known_owners(cluster, domain, running)
     return homes[0]
+
+
+def _explain_unknown_domain(cluster: Cluster, domain: str) -> Unknown:
+    """Return the error for a domain that no node has, with those that could be adopted."""
+    names: list[str] = []
+    for node in cluster.nodes:
+        names += [each.name for each in node.unmanaged_domains]
+    others = some_of(names)
+    fix = f"these run without a resource: {others}" if others else "see `virsh list --all`"
+    return Unknown(f"no node has a domain {domain!r}", fix=fix)
+
+
+def _require_known_owners(cluster: Cluster, domain: str, running_on: Collection[str]) -> None:
+    """Raise `Refused` if a VM on the domain's node has an unknown domain, which may be this one."""
+    for vm in cluster.vms:
+        if vm.domain is None and any(node in running_on for node in vm.nodes):
+            raise Refused(f"{domain} may belong to {vm.id}, whose definition could not be read")
 
 
 def list_excluded(
     cluster: Cluster, configuration: CibResources, draft: Draft, found: Collection[str]
 ) -> Iterator[tuple[str, str]]:
-    """The nodes that get no definition, each with the reason. `found`: those with libvirt."""
+    """Yield the nodes that get no definition, each with the reason. `found`: those with libvirt."""
     barred = [configuration.barred.get(each.id, ()) for each in draft.peers]
     for node in cluster.nodes:
         if node.kind is NodeKind.GUEST:
@@ -69,31 +83,42 @@ def list_excluded(
 
 
 def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, str]]:
-    """The nodes on which it could not even start, each with the reason. Raises `Refused` if that is
-    not known."""
-    for each in fitting.report.unchecked.affecting(name):
-        if each.doubts_storage or (
-            each.code is Code.NO_ANSWER and each.node in fitting.context.nodes
-        ):
-            raise Refused(f"where it could run is not known: {in_words(each)}", fix="try again")
-    faults = [
-        each
-        for each in fitting.report.affecting(name)
-        if each.hinders and each.impact.start is not Start.WORKS and not each.live_only
-        if not each.passes and each.topic is not Topic.MEMORY  # a ban would outlast these
-        if not any(fix.command for fix in each.fixes)
-    ]
+    """Yield the nodes on which the VM could not even start, each with the reason. Raises `Refused`
+    if that is not known."""
+    _require_answers(fitting, name)
+    faults = [each for each in fitting.report.affecting(name) if _calls_for_ban(each)]
     for node in fitting.context.cluster.nodes:
-        for each in faults if node.name in fitting.context.targets(name) else ():
-            is_started_later = node.standby and fitting.constraints and each.node == node.name
-            if each.affects_start(name, home, node.name) and (
-                each.loses_data or not is_started_later
-            ):
-                yield node.name, each.seen
-                break
+        if node.name not in fitting.context.targets(name):
+            continue
+        for fault in faults:
+            if not fault.affects_start(name, home, node.name):
+                continue
+            is_started_later = node.standby and fitting.constraints and fault.node == node.name
+            if is_started_later and not fault.loses_data:
+                continue  # Pacemaker starts what the VM needs there when the standby ends.
+            yield node.name, fault.seen
+            break
+
+
+def _require_answers(fitting: Fitting, name: str) -> None:
+    """Raise `Refused` if the doctor could not check the VM's storage, or one of the nodes."""
+    for finding in fitting.report.unchecked.affecting(name):
+        is_node_silent = finding.code is Code.NO_ANSWER and finding.node in fitting.context.nodes
+        if finding.doubts_storage or is_node_silent:
+            raise Refused(f"where it could run is not known: {in_words(finding)}", fix="try again")
+
+
+def _calls_for_ban(finding: Finding) -> bool:
+    """Return whether a finding spoils a start for good, and vmferry cannot fix it."""
+    if not finding.hinders or finding.impact.start is Start.WORKS or finding.live_only:
+        return False
+    if finding.passes or finding.topic is Topic.MEMORY:
+        return False  # A ban would outlast it.
+    return not any(fix.command for fix in finding.fixes)
 
 
 def _complete_definition(there: Presence) -> str:
+    """Return libvirt's definition with all that the running guest has, and a persistent TPM."""
     return keep_tpm(update_definition(there.xml, there.live_xml))
 
 
@@ -144,16 +169,26 @@ def list_files(
             f"{path} exists on {all_of(others)} with another content, and is not overwritten",
             fix=f"{keep}move it away, or name another file with --definition",
         )
-    nodes = [node for node, each in found.items() if each.file is None]
-    if mount := filesystem(context, PathInfo(path)):  # nothing is written below a mount point
-        state = context.cluster.resource(mount.id)
-        mounted = {node for node, _ in (state.roles if state else ())}
-        if home not in mounted:
-            raise Refused(
-                f"{path} is on {mount.id}, which {home} has not mounted", fix="use --definition"
-            )
-        nodes = [node for node in nodes if node in mounted]
+    nodes = _list_nodes_to_write(context, path, found, home)
     has_secrets = redact_xml(xml) != xml
     return tuple(
         definition_commands.create_definition(path, xml, n, has_secrets=has_secrets) for n in nodes
     )
+
+
+def _list_nodes_to_write(
+    context: CheckContext, path: str, found: Mapping[str, Presence], home: str
+) -> list[str]:
+    """Return the nodes that lack the config file, and have its file system mounted. Raises
+    `Refused` if the guest's own node has not mounted it."""
+    nodes = [node for node, each in found.items() if each.file is None]
+    mount = filesystem(context, PathInfo(path))
+    if not mount:
+        return nodes
+    state = context.cluster.resource(mount.id)
+    mounted = {node for node, _ in state.roles} if state else set()
+    if home not in mounted:
+        raise Refused(
+            f"{path} is on {mount.id}, which {home} has not mounted", fix="use --definition"
+        )
+    return [node for node in nodes if node in mounted]

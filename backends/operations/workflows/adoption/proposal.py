@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from lxml import etree
+
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.resources import CibResources, parse_configuration
+from backends.domain.model import Domain
 from backends.domain.parser import parse_domain
 from backends.journal.intents import AdoptionIntent
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
@@ -60,8 +63,8 @@ from backends.operations.workflows.adoption.state import (
     list_losses,
     require_no_resumption,
 )
-from backends.operations.workflows.adoption.survey import list_present, survey
-from backends.operations.workflows.adoption.utilization import derive_utilization
+from backends.operations.workflows.adoption.survey import Presence, list_present, survey
+from backends.operations.workflows.adoption.utilization import Utilization, derive_utilization
 from backends.operations.workflows.fixes.habits import list_peers
 from backends.operations.workflows.fixes.live_migration import why_harmful
 from backends.operations.workflows.fixes.shortcomings import Fitting, plan_fitting
@@ -75,7 +78,8 @@ _BY_HAND = "from now on Pacemaker starts it from that file: no `virsh start`, no
 
 
 async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Proposal[Adoption]:
-    """Raises `Unknown` and `Refused`."""
+    """Propose a resource for a libvirt domain, modelled on the other VMs, that leaves its guest as
+    it is. Raises `Unknown` and `Refused`."""
     backend, cluster = context.backend, await context.backend.with_domains()
     cib = await backend.configuration()
     configuration = await run_in_thread(parse_configuration, cib, backend.agents)
@@ -84,24 +88,19 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     name, home = draft.name, find_home(cluster, draft, found)
     if (guest := parse_domain(found[home].live_xml or found[home].xml)) is None:
         raise Refused(f"the definition of {domain} on {home} cannot be parsed")
-    intent = AdoptionIntent(
-        name=name,
-        domain=domain,
-        node=home,
-        is_running=found[home].is_running,
-        autostart=tuple(node for node, there in found.items() if there.autostarts),
-    )
+    intent = _make_intent(draft, found, home)
     _require_probes(cluster, intent)
-    limits = {n: why for n, why in list_excluded(cluster, configuration, draft, found) if n != home}
+
+    limits = dict(list_excluded(cluster, configuration, draft, found))
+    limits.pop(home, None)  # It is never banned from where it is.
     hosts = {node: there for node, there in found.items() if node not in limits}
-    needs_sizes = any(each.utilization for each in draft.peers)
-    sampled = await backend.settled() if needs_sizes else cluster
-    utilization = derive_utilization(sampled, draft.peers, guest)
+    utilization = await _choose_utilization(backend, cluster, draft, guest)
     bare = await run_in_thread(draft_resource, cib, backend.agents, draft, utilization.values)
 
     async def examine() -> Fitting:
+        """Run the doctor on the new resource, for the nodes that are allowed so far."""
         drafted = await run_in_thread(
-            edited, cib, (bare, *_locate(cluster, configuration, name, limits))
+            edited, cib, (bare, *_list_locations(cluster, configuration, name, limits))
         )
         vm = VM(name, VMState.RUNNING, domain, home, (home,))
         return await plan_fitting(backend, drafted, vm, wishes.like)
@@ -112,19 +111,17 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     if unfit := dict(list_unfit(fitting, name, home)):
         limits |= unfit
         fitting = await examine()
+
     needs = list_needs(configuration, draft, fitting.constraints)
-    constraints = (*needs, *_locate(cluster, configuration, name, limits))
-    settings = (bare, *fitting.settings, *_insist(draft, intent, fitting))
-    for extra in ((), (resource_commands.set_meta(name, "resource-stickiness", _STICKINESS),)):
-        primitive = await run_in_thread(fold, cib, name, (*settings, *extra))
-        actions = await _predict(backend, intent, (create(primitive), *constraints))
-        if not (moves := [each for each in actions if each.resource == name]):
-            break
+    constraints = (*needs, *_list_locations(cluster, configuration, name, limits))
+    settings = (bare, *fitting.settings, *_list_overrides(draft, intent, fitting))
+    primitive, actions = await _build_resource(backend, cib, intent, settings, constraints)
     edits = edit_marks.together(
         "create", (create(primitive), *constraints, resource_commands.hold(name, name))
     )
     files = list_files(fitting.context, draft, hosts, home)
-    definitions, risks = tuple(list_definitions(draft, found)), find_risks(fitting.report, name)
+    definitions = tuple(list_definitions(draft, found))
+    risks = find_risks(fitting.report, name)
     plan = Adoption(
         intent,
         draft.path,
@@ -135,6 +132,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         definitions,
         found,
     )
+
     away = [n.name for n in cluster.nodes if n.state in LOST and n.kind is not NodeKind.GUEST]
     proposal = Proposal(
         context=context,
@@ -165,7 +163,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
             losses=tuple(list_losses(name, risks)),
             needs_unchecked=bool(away) or has_doubts(fitting.report, name),
         ),
-        refusal=f"Pacemaker would {moves[0]}" if moves else why_harmful(cluster, actions),
+        refusal=_why_disturbing(cluster, name, actions),
     )
     return await complete(proposal)
 
@@ -173,6 +171,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
 def _begin_draft(
     cluster: Cluster, configuration: CibResources, domain: str, wishes: Wishes
 ) -> Draft:
+    """Choose the VMs to copy from, and a free name and config file. Raises `Refused`."""
     peers = [each for each in list_peers(cluster, configuration) if wishes.like in (None, each.id)]
     if wishes.like and not peers:
         raise Refused(
@@ -186,7 +185,55 @@ def _begin_draft(
     return draft
 
 
+def _make_intent(draft: Draft, found: Mapping[str, Presence], home: str) -> AdoptionIntent:
+    """Return what the journal keeps of an adoption, so that it can be finished or reverted."""
+    return AdoptionIntent(
+        name=draft.name,
+        domain=draft.domain,
+        node=home,
+        is_running=found[home].is_running,
+        autostart=tuple(node for node, there in found.items() if there.autostarts),
+    )
+
+
+async def _choose_utilization(
+    backend: Backend, cluster: Cluster, draft: Draft, guest: Domain
+) -> Utilization:
+    """Return the new VM's utilization. If other VMs have one, wait until their sizes are known."""
+    if any(each.utilization for each in draft.peers):
+        cluster = await backend.settled()
+    return derive_utilization(cluster, draft.peers, guest)
+
+
+async def _build_resource(
+    backend: Backend,
+    cib: bytes,
+    intent: AdoptionIntent,
+    settings: Sequence[Command],
+    constraints: Sequence[Command],
+) -> tuple[etree._Element, tuple[Action, ...]]:
+    """Return the new primitive, and what Pacemaker would do with it. It gets a stickiness only if
+    Pacemaker would not leave it alone otherwise."""
+    name = intent.name
+    sticky = (*settings, resource_commands.set_meta(name, "resource-stickiness", _STICKINESS))
+    for edits in (settings, sticky):
+        primitive = await run_in_thread(fold, cib, name, edits)
+        actions = await _predict_adoption(backend, intent, (create(primitive), *constraints))
+        if all(action.resource != name for action in actions):
+            break
+    return primitive, actions
+
+
+def _why_disturbing(cluster: Cluster, name: str, actions: Sequence[Action]) -> str | None:
+    """Return a refusal if Pacemaker would act on the adopted VM at all, or stop another guest."""
+    for action in actions:
+        if action.resource == name:
+            return f"Pacemaker would {action}"
+    return why_harmful(cluster, actions)
+
+
 def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
+    """Raise `Refused` unless Pacemaker can be trusted to find the guest, and leave it there."""
     if cluster.startup_probes is not True:
         what = "without enable-startup-probes, Pacemaker would not find a running guest"
         enable = cib_commands.set_option("enable-startup-probes", "true")
@@ -197,17 +244,18 @@ def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
         raise Refused(f"{node.name} is in {node.state}, so {intent.domain} might not stay there")
 
 
-def _locate(
+def _list_locations(
     cluster: Cluster, configuration: CibResources, name: str, limits: Mapping[str, str]
 ) -> Iterator[Command]:
+    """Yield bans for the nodes in `limits`, and in an opt-in cluster permissions for the others."""
     is_opt_in = truth(configuration.options.get("symmetric-cluster")) is False
     for node in cluster.nodes:
         if is_opt_in or node.name in limits:
             yield constraint_commands.locate(name, node.name, allowed=node.name not in limits)
 
 
-def _insist(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[Command]:
-    """What counts whatever the template, the defaults and the doctor say."""
+def _list_overrides(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[Command]:
+    """Yield the settings that apply whatever the template, the defaults and the doctor say."""
     own = fitting.context.configuration.resources[draft.name]
     if fitting.obstacle:
         yield resource_commands.set_meta(own.id, "allow-migrate", "false")
@@ -220,10 +268,11 @@ def _insist(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[
             yield from filter(None, (f.command for f in set_operation(own, name, timeout=timeout)))
 
 
-async def _predict(
+async def _predict_adoption(
     backend: Backend, intent: AdoptionIntent, edits: Sequence[Command]
 ) -> tuple[Action, ...]:
-    """A simulated start on its node stands for the probe that finds it there. Raises `Refused`."""
+    """Return what Pacemaker would do once it has the new resource. A simulated start on its node
+    stands for the probe that finds it there. Raises `Refused`."""
     name, home = intent.name, intent.node
     steps = [[*edits, constraint_commands.move(name, home)], [constraint_commands.clear(name)]]
     actions = await add_killed_guests(backend, await backend.simulate_states(steps))
@@ -238,6 +287,7 @@ async def _predict(
 
 
 def _describe_guest(cluster: Cluster, plan: Adoption) -> Iterator[Remark]:
+    """Yield the plan's lines on what becomes of the guest, and where it will be able to run."""
     intent = plan.intent
     state = f"keeps running on {intent.node}" if intent.is_running else "stays shut off"
     yield Remark(f"{intent.domain} {state}", Level.GOOD)
@@ -253,6 +303,7 @@ def _describe_guest(cluster: Cluster, plan: Adoption) -> Iterator[Remark]:
 
 
 def _describe_nodes(plan: Adoption) -> Iterator[str]:
+    """Yield the plan's lines on what changes on the nodes: files, definitions and autostart."""
     if nodes := [each.node or "" for each in plan.files]:
         yield f"write its definition to {plan.path} on {all_of(nodes)}"
     else:

@@ -65,23 +65,27 @@ _FINAL = "this cannot be undone: `adopt` makes a new resource, without its setti
 
 
 class Release(Struct, frozen=True):
+    """The plan to delete a VM's resource, and leave its domain to libvirt."""
+
     intent: ReleaseIntent
     removal: Removal
     definition: tuple[Command, ...]
-    """Empty if libvirt has the right one already."""
+    """The command that defines the domain, unless libvirt has the right definition already."""
     path: str
+    """The VM's config file."""
 
 
 async def propose_release(
     context: Context, name: str, undoes: float | None = None
 ) -> Proposal[Release]:
-    """Also finishes a release that somebody has abandoned. Raises `Unknown` and `Refused`."""
+    """Propose to take a VM out of Pacemaker without touching its guest. Also finishes a release
+    that somebody has abandoned. Raises `Unknown` and `Refused`."""
     backend, cluster = context.backend, context.backend.cluster
     vm, removal = require_vm(cluster, name), await read_removal(backend, name)
     _require_at_rest(cluster, vm, removal)
     if vm.domain is None:
         raise Refused(f"the name of the domain of {name} is not known")
-    path = await _read_path(backend, name)
+    path = await _read_config_path(backend, name)
     found = await survey(backend, list_present(cluster), vm.domain, path)
     node = _choose_node(vm, found, removal)
     there = found[node]
@@ -100,11 +104,11 @@ async def propose_release(
     draft = Proposal(
         context=context,
         plan=plan,
-        run=_run,
+        run=_run_release,
         name=name,
         title=f"Release {name} from Pacemaker",
         label="Release",
-        doing=_describe(intent),
+        doing=_describe_release(intent),
         work=Work(commands=steps, actions=actions, version=cluster.version),
         briefing=Briefing(
             effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
@@ -117,7 +121,8 @@ async def propose_release(
 
 
 def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None = None) -> None:
-    """`own`: the run that releases it."""
+    """Raise `Refused` while Pacemaker or another operation works on the VM. `own`: the run that
+    releases it."""
     require_readable(cluster, vm.id)
     for each in cluster.records:
         if vm.id in (each.resource, each.cause) and each.run != own and not each.is_abandoned:
@@ -126,7 +131,9 @@ def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None
         raise Refused(standing_text(vm), fix="release it once it runs, or is stopped")
 
 
-async def _read_path(backend: Backend, name: str) -> str:
+async def _read_config_path(backend: Backend, name: str) -> str:
+    """Return the path of the VM's config file. Raises `Refused` for a guest node, or another
+    hypervisor."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.resources import parse_vms
 
@@ -140,14 +147,19 @@ async def _read_path(backend: Backend, name: str) -> str:
 
 
 def _choose_node(vm: VM, found: Mapping[str, Presence], removal: Removal) -> str:
+    """Return the node that keeps the domain: where it runs, or else preferably where it ran last.
+    Raises `Refused` if libvirt contradicts Pacemaker, or no node has a definition."""
     running = tuple(node for node, there in found.items() if there.is_running)
-    if running[1:] or (running != vm.nodes and not removal.has_begun):
+    if len(running) > 1 or (running != vm.nodes and not removal.has_begun):
         seen = f"libvirt runs {vm.domain} on {all_of(running) if running else 'no node'}"
         raise Refused(f"{standing_text(vm)}, but {seen}", fix="see `vmferry status`")
-    able = (node for node, there in found.items() if there.is_defined or there.file)
-    for node in running or sorted(able, key=lambda node: node != last_stopped_on(vm)):
-        return node
-    raise Refused(f"no node has a definition of {vm.domain}")
+    if running:
+        return running[0]
+    able = [node for node, there in found.items() if there.is_defined or there.file]
+    if not able:
+        raise Refused(f"no node has a definition of {vm.domain}")
+    last = last_stopped_on(vm)
+    return last if last is not None and last in able else able[0]
 
 
 async def _choose_definition(
@@ -183,6 +195,7 @@ async def _find_edits(
 def _list_definition(
     intent: ReleaseIntent, path: str, there: Presence, xml: str
 ) -> tuple[Command, ...]:
+    """Return the command that gives libvirt this definition, unless it has it already."""
     if there.is_defined and xml.strip() == there.xml.strip():
         return ()
     if xml == there.file:
@@ -210,6 +223,7 @@ def _list_differences(there: Presence, xml: str, path: str) -> Iterator[str]:
 
 
 def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
+    """Yield the plan's lines on what becomes of the guest, its definition and its resource."""
     intent = plan.intent
     if dependents := plan.removal.dependents:
         text = f"what depends on {intent.name}, and no longer will: {', '.join(dependents)}"
@@ -223,11 +237,13 @@ def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
     yield Remark(f"delete the resource {intent.name}{f'; {path} stays' if path else ''}")
 
 
-async def _run(proposal: Proposal[Release], run: Run) -> None:
+async def _run_release(proposal: Proposal[Release], run: Run) -> None:
+    """Define the domain in libvirt, detach the VM from Pacemaker, and delete its resource."""
     plan, intent = proposal.plan, proposal.plan.intent
     edits = list_detachments(intent.name, plan.removal)
 
     async def require_as_planned() -> None:
+        """Raise `Refused` if the VM is busy, or its node or constraints differ from the plan."""
         now, vm = await read_removal(run.backend, intent.name), require_vm(run.cluster, intent.name)
         _require_at_rest(run.cluster, vm, now, run.life.run)
         is_there = vm.node == (intent.node if intent.is_running else None)
@@ -252,10 +268,11 @@ async def _run(proposal: Proposal[Release], run: Run) -> None:
             part.entry.close("not released", End.REJECTED)
             what = f"{intent.name} was not released: {error.text}"
             raise WorkflowFailed(what, fix=error.fix) from error
-        await _finish(part, intent)
+        await _finish_release(part, intent)
 
 
 async def _require_same_definition(backend: Backend, plan: Release) -> None:
+    """Raise `Refused` if the domain now needs another definition than the plan showed."""
     intent = plan.intent
     for there in (await survey(backend, [intent.node], intent.domain, plan.path)).values():
         xml = await _choose_definition(backend, intent, plan.path, there)
@@ -264,7 +281,8 @@ async def _require_same_definition(backend: Backend, plan: Release) -> None:
             raise Refused(what, fix="review the new plan")
 
 
-async def _finish(run: Run, intent: ReleaseIntent) -> None:
+async def _finish_release(run: Run, intent: ReleaseIntent) -> None:
+    """Delete the resource if it has been detached, and check that its guest is where it was."""
     name, run = intent.name, run.about(intent.name)
     if run.cluster.vm(name) is not None:
         if not (await read_removal(run.backend, name)).has_begun:
@@ -292,12 +310,14 @@ async def _finish(run: Run, intent: ReleaseIntent) -> None:
     run.say(Stage.DONE, f"{name} is released: the domain {intent.domain} {state}")
 
 
-def _describe(intent: ReleaseIntent) -> str:
+def _describe_release(intent: ReleaseIntent) -> str:
+    """Say what this journal entry does, as in "releasing web1"."""
     return f"releasing {intent.name}"
 
 
-def _undo(_cluster: Cluster, intent: ReleaseIntent, past: PastAction) -> PastAction:
+def _suggest_adoption(_cluster: Cluster, intent: ReleaseIntent, past: PastAction) -> PastAction:
+    """Point to `vmferry adopt`, since a release cannot be undone."""
     return replace(past, instead=shlex.join(("vmferry", "adopt", intent.domain)))
 
 
-RELEASE = OperationSpec(ReleaseIntent, _describe, _finish, undo=_undo)
+RELEASE = OperationSpec(ReleaseIntent, _describe_release, _finish_release, undo=_suggest_adoption)

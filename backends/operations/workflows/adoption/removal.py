@@ -27,12 +27,13 @@ from backends.pacemaker.cib.references import Removal, plan_removal
 
 
 async def read_removal(backend: Backend, name: str) -> Removal:
-    """Raises `Refused`."""
+    """Read the CIB, and return the edits that remove this resource. Raises `Refused`."""
     return await run_in_thread(plan_removal, await backend.configuration(), name)
 
 
 def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
-    """The first write. If somebody ends the maintenance, `is-managed` prevents a second start."""
+    """Return the first write, after which Pacemaker leaves the VM alone. If somebody ends the
+    maintenance, `is-managed` prevents a second start."""
     unmanage = edit_marks.for_now(resource_commands.set_meta(name, "is-managed", "false"), name)
     edits = (
         resource_commands.hold(name, name),
@@ -44,25 +45,27 @@ def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
 
 
 def list_forgetting(cluster: Cluster, name: str) -> list[Command]:
-    """For each node that has a history of the VM; its own comes last."""
+    """Return the commands that delete the VM's operation history, on its own node last."""
     if (vm := cluster.vm(name)) is None:
         return []
     known = {*vm.nodes, *(operation.node for operation in vm.history)}
     nodes = (n.name for n in cluster.nodes if n.name in known and n.state not in LOST)
     return [
         history_commands.clear_node_history(name, n)
-        for n in sorted(nodes, key=vm.nodes.__contains__)
+        for n in sorted(nodes, key=lambda node: node in vm.nodes)
     ]
 
 
 async def finish_removal(run: Run, name: str) -> None:
-    """All that follows the first write. Raises `VmferryError`."""
+    """Delete the history of a detached VM, and then its resource. Raises `VmferryError`."""
 
     async def require_left_alone() -> None:
+        """Raise `Refused` if Pacemaker manages the VM again."""
         if (vm := run.cluster.vm(name)) is not None and vm.managed and not vm.maintenance:
             raise Refused(f"somebody has let Pacemaker manage {name} again")
 
     async def require_forgotten() -> None:
+        """Raise `WorkflowFailed` if Pacemaker still has a history of the VM."""
         if not _is_forgotten(name, run.cluster):
             raise WorkflowFailed(f"Pacemaker has not forgotten {name}, and would stop its guest")
 
@@ -77,6 +80,8 @@ async def finish_removal(run: Run, name: str) -> None:
     removal = await read_removal(run.backend, name)
 
     def list_deletions(cluster: Cluster) -> tuple[Command, ...]:
+        """Return the write that deletes the resource, with any constraints that it has got
+        since."""
         vm = cluster.vm(name)
         late = (
             constraint_commands.delete_constraint(each.id)
@@ -88,5 +93,6 @@ async def finish_removal(run: Run, name: str) -> None:
 
 
 def _is_forgotten(name: str, cluster: Cluster) -> bool:
+    """Return whether Pacemaker sees the VM nowhere, and no present node has a history of it."""
     vm = cluster.vm(name)
     return vm is None or not (vm.nodes or list_forgetting(cluster, name))

@@ -35,20 +35,26 @@ _STORAGE = frozenset({"Filesystem", "LVM", "LVM-activate", "drbd", "ZFS", "iscsi
 
 
 class Wishes(Struct, frozen=True):
-    """What overrides the habits."""
+    """The operator's options for an adoption. They override what the other VMs suggest."""
 
     name: str | None = None
     like: str | None = None
+    """The only VM to copy settings from."""
     agent: str | None = None
     template: str | None = None
     transport: str | None = None
     timeouts: Mapping[str, str] = field(default_factory=dict)
     definition: str | None = None
+    """The path of the config file."""
     needs: tuple[str, ...] = ()
+    """The resources to order and colocate the VM with."""
     node: str | None = None
+    """The node whose definition of the domain counts."""
 
 
 class Draft(Struct, frozen=True):
+    """The name and config file of a new resource, and the VMs (`peers`) that it is modelled on."""
+
     name: str
     domain: str
     path: str
@@ -57,20 +63,26 @@ class Draft(Struct, frozen=True):
 
 
 def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishes: Wishes) -> Draft:
-    """Raises `Refused` for what VirtualDomain, which quotes nothing, or Pacemaker cannot use."""
+    """Name the resource and its config file the way the other VMs are named. Raises `Refused` for
+    what VirtualDomain, which quotes nothing, or Pacemaker cannot use."""
     if not is_usable_name(domain):
         raise Refused(
             f"VirtualDomain cannot handle a domain with the name {domain!r}",
             fix=advise_renaming(domain),
         )
     domains = [vm.domain if (vm := cluster.vm(each.id)) else None for each in peers]
-    name = _in_pattern(zip((each.id for each in peers), domains, strict=True), domain) or domain
+    name = (
+        _follow_naming_pattern(zip((each.id for each in peers), domains, strict=True), domain)
+        or domain
+    )
     name = wishes.name or _to_id(name)
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_.-]*", name):
         raise Refused(f"{name!r} cannot be the name of a resource", fix="choose another: --name")
     paths = [each.config or "" for each in peers]
     folder = commonest(map(posixpath.dirname, paths)) or _FOLDER
-    usual = _in_pattern(zip(paths, domains, strict=True), domain) or f"{folder}/{domain}.xml"
+    usual = (
+        _follow_naming_pattern(zip(paths, domains, strict=True), domain) or f"{folder}/{domain}.xml"
+    )
     path = wishes.definition or usual
     if not re.fullmatch(r"(/[\w.+:@=,-]+)+", path):
         fix = "name a file by its absolute path, without blanks: --definition"
@@ -79,14 +91,16 @@ def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishe
 
 
 def _to_id(name: str) -> str:
-    """Drop accents and replace punctuation. Other letters stay, so the operator has to choose."""
+    """Turn a name into a resource id. Drop accents and replace punctuation. Other letters stay, so
+    the operator has to choose."""
     letters = unicodedata.normalize("NFKD", name.replace("ß", "ss"))
     plain = "".join(each for each in letters if not unicodedata.combining(each))
     return re.sub(r"^(?=\d)", "vm-", re.sub(r"[^\w.-]", "-", plain))
 
 
-def _in_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str | None:
-    """`examples`: texts with their domains. `vm_web` and `web` make `vm_db` of `db`."""
+def _follow_naming_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str | None:
+    """Return the name that the pattern of most examples gives this domain, if there is one.
+    `examples`: texts with their domains. `vm_web` and `web` make `vm_db` of `db`."""
     splits = (
         re.split(rf"(?<![^\W_]){re.escape(own)}(?![^\W_])", text) for text, own in examples if own
     )
@@ -97,35 +111,39 @@ def _in_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str 
 def draft_resource(
     cib: bytes, agents: Agents, draft: Draft, utilization: Mapping[str, str]
 ) -> Command:
-    """It sets only what its template and the defaults do not. Raises `Refused` and `Unknown`."""
+    """Return the command that creates the resource, with the settings of most other VMs. It sets
+    only what its template and the defaults do not. Raises `Refused` and `Unknown`."""
     root, name, wishes = read_shared(cib).root, draft.name, draft.wishes
-    primitive = etree.Element("primitive", {"id": name, **_choose_kind(root, draft)})
+    primitive = etree.Element("primitive", {"id": name, **_choose_agent_or_template(root, draft)})
     bare = parse_configuration(edited(cib, [create(primitive)]), agents).resources[name]
     if not bare.is_vm or agents.domain_name(bare.agent, {"name": name}):
         raise Refused(f"{bare.agent} is not known to run a domain from a file", fix="use --agent")
     peers = [each for each in draft.peers if each.agent == bare.agent] or draft.peers
-    parameters = {"config": draft.path, **_shared([r.parameters for r in peers], _PARAMETERS)}
+    parameters = {
+        "config": draft.path,
+        **_find_usual_settings([r.parameters for r in peers], _PARAMETERS),
+    }
     if wishes.transport:
         parameters.pop("remoteuri", None)
         parameters["migration_transport"] = wishes.transport
-    if {**bare.parameters, **parameters}.get("hypervisor") not in (
-        None,
-        guest_commands.LIBVIRT_URI,
-    ):
+    hypervisor = parameters.get("hypervisor", bare.parameters.get("hypervisor"))
+    if hypervisor not in (None, guest_commands.LIBVIRT_URI):
         raise Refused(
             f"only domains of {guest_commands.LIBVIRT_URI} can be adopted", fix="use --like"
         )
-    new = _lacking(parameters, bare.parameters)
+    new = _omit_inherited(parameters, bare.parameters)
     _add_set(primitive, "instance_attributes", agents.own_names(bare.agent, new))
     _add_set(
-        primitive, "meta_attributes", _lacking(_shared([r.meta for r in peers], _META), bare.meta)
+        primitive,
+        "meta_attributes",
+        _omit_inherited(_find_usual_settings([r.meta for r in peers], _META), bare.meta),
     )
     _add_set(primitive, "utilization", utilization)
     operations = etree.SubElement(primitive, "operations")
     for operation in TIMEOUTS:
         options = _choose_options(peers, operation, wishes)
         given = bare.operations.get(operation, {})
-        if _lacking(options, given):
+        if _omit_inherited(options, given):
             identity = {"id": f"{name}-{operation}", "name": operation, "interval": "0s"}
             kept = {key: given[key] for key in ("on-fail",) if key in given}
             etree.SubElement(operations, "op", identity | kept | options)
@@ -133,6 +151,7 @@ def draft_resource(
 
 
 def create(primitive: etree._Element) -> Command:
+    """Return the command that adds this primitive to the CIB."""
     agent = ":".join(primitive.get(each, "") for each in ("class", "provider", "type"))
     kind = f"template {primitive.get('template')}" if primitive.get("template") else agent
     xml = etree.tostring(primitive, encoding="unicode", with_tail=False)
@@ -142,7 +161,7 @@ def create(primitive: etree._Element) -> Command:
 
 
 def fold(cib: bytes, name: str, edits: Sequence[Command]) -> etree._Element:
-    """The resource that these edits create. Raises `Refused` if one of their ids is taken."""
+    """Return the primitive that these edits create. Raises `Refused` if one of its ids is taken."""
     root = parse(edited(cib, edits), "cibadmin")
     own = next(each for each in primitives(root) if each.get("id") == name)
     old = {each.get("id") for each in read_shared(cib).root.iterfind("configuration//*[@id]")}
@@ -153,6 +172,7 @@ def fold(cib: bytes, name: str, edits: Sequence[Command]) -> etree._Element:
 
 
 def describe_resource(primitive: etree._Element) -> Iterator[str]:
+    """Yield the plan's lines on a new resource: its agent, attributes and timeouts."""
     yield create(primitive).purpose
     yield "with " + " ".join(f"{p.get('name')}={p.get('value')}" for p in primitive.iter("nvpair"))
     if timeouts := [
@@ -161,9 +181,11 @@ def describe_resource(primitive: etree._Element) -> Iterator[str]:
         yield f"timeouts: {', '.join(timeouts)}"
 
 
-def _choose_kind(root: etree._Element, draft: Draft) -> dict[str, str]:
-    wishes, own = draft.wishes, {each.get("id"): each.get("template") for each in primitives(root)}
-    usual = None if wishes.agent else commonest(own[each.id] for each in draft.peers)
+def _choose_agent_or_template(root: etree._Element, draft: Draft) -> dict[str, str]:
+    """Return the XML attributes that name the resource's template or agent. Raises `Unknown`."""
+    wishes = draft.wishes
+    templates = {each.get("id"): each.get("template") for each in primitives(root)}
+    usual = None if wishes.agent else commonest(templates[each.id] for each in draft.peers)
     if template := wishes.template or usual:
         if all(each.get("id") != template for each in root.iter("template")):
             raise Unknown(f"no template {template!r} in this cluster")
@@ -175,6 +197,7 @@ def _choose_kind(root: etree._Element, draft: Draft) -> dict[str, str]:
 
 
 def _choose_options(peers: Sequence[Resource], name: str, wishes: Wishes) -> dict[str, str]:
+    """Return the timeout, interval and `on-fail` of one operation, as wished or else as usual."""
     theirs = [each.operations.get(name, {}) for each in peers]
     options = {"timeout": wishes.timeouts.get(name) or usual_timeout(peers, name)}
     if name == "monitor":
@@ -185,16 +208,21 @@ def _choose_options(peers: Sequence[Resource], name: str, wishes: Wishes) -> dic
     return options
 
 
-def _shared(settings: Sequence[Mapping[str, str]], names: re.Pattern[str]) -> dict[str, str]:
+def _find_usual_settings(
+    settings: Sequence[Mapping[str, str]], names: re.Pattern[str]
+) -> dict[str, str]:
+    """Return the settings with these names on whose values most VMs agree."""
     used = dict.fromkeys(name for each in settings for name in each if names.fullmatch(name))
     return {name: value for name in used if (value := majority([s.get(name) for s in settings]))}
 
 
-def _lacking(wanted: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
+def _omit_inherited(wanted: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
+    """Return the wanted settings without those that a template or default already gives."""
     return {name: value for name, value in wanted.items() if given.get(name) != value}
 
 
 def _add_set(primitive: etree._Element, tag: str, values: Mapping[str, str]) -> None:
+    """Add a set of nvpairs with this tag to the primitive, unless it would be empty."""
     if values:
         block = etree.SubElement(primitive, tag, id=f"{primitive.get('id')}-{tag}")
         for name, value in values.items():
@@ -206,22 +234,46 @@ def _add_set(primitive: etree._Element, tag: str, values: Mapping[str, str]) -> 
 def list_needs(
     configuration: CibResources, draft: Draft, of_disks: Sequence[Command]
 ) -> tuple[Command, ...]:
-    """Its orders and colocations. Besides the storage of its disks, it needs the cloned services
-    that most VMs need, such as libvirtd or a lockspace. Raises `Unknown`."""
-    own, resources = Resource(draft.name, ""), configuration.resources.values()
-    named = {name: each for each in resources for name in (each.id, each.clone) if name}
-    named |= {r.group: Resource(r.group, "") for r in resources if r.group and not r.clone}
-    if wanted := draft.wishes.needs:
-        for name in sorted({*wanted} - named.keys()):
-            raise Unknown(f"no resource {name!r} in this cluster")
-        return tuple(link(own, named[name]) for name in wanted for link in (order, colocate))
+    """Return the orders and colocations of the new VM. Besides the storage of its disks, it needs
+    the cloned services that most VMs need, such as libvirtd or a lockspace. Raises `Unknown`."""
+    own = Resource(draft.name, "")
+    if draft.wishes.needs:
+        return tuple(_link_to_named(configuration, own, draft.wishes.needs))
+    usual = _link_to_usual_services(configuration, own, draft.peers)
+    return tuple(dict.fromkeys((*of_disks, *usual)))
+
+
+def _link_to_named(
+    configuration: CibResources, own: Resource, names: Sequence[str]
+) -> Iterator[Command]:
+    """Yield an order and a colocation for each resource, clone or group. Raises `Unknown`."""
+    by_name = {}
+    for resource in configuration.resources.values():
+        by_name[resource.id] = resource
+        if resource.clone:
+            by_name[resource.clone] = resource
+        elif resource.group:
+            by_name[resource.group] = Resource(resource.group, "")
+    if unknown := set(names) - by_name.keys():
+        raise Unknown(f"no resource {min(unknown)!r} in this cluster")
+    for name in names:
+        yield order(own, by_name[name])
+        yield colocate(own, by_name[name])
+
+
+def _link_to_usual_services(
+    configuration: CibResources, own: Resource, peers: Sequence[Resource]
+) -> Iterator[Command]:
+    """Yield the orders and colocations with cloned services that most other VMs have."""
+    resources = configuration.resources.values()
     storage = {each.clone for each in resources if each.agent.rpartition(":")[2] in _STORAGE}
     graphs = configuration.dependencies
-    usual = (
-        link(own, each)
-        for each in resources
-        if each.clone and each.clone not in storage and not each.promotable
-        for link, graph in ((order, graphs.orders), (colocate, graphs.colocations))
-        if each.id == MEMBER.id or majority([each.id in graph.get(r.id, ()) for r in draft.peers])
-    )
-    return tuple(dict.fromkeys((*of_disks, *usual)))
+    for service in resources:
+        if not service.clone:
+            continue
+        if service.clone in storage or service.promotable:
+            continue  # Its disks decide which storage a VM needs.
+        for link, graph in ((order, graphs.orders), (colocate, graphs.colocations)):
+            is_usual = majority([service.id in graph.get(peer.id, ()) for peer in peers])
+            if service.id == MEMBER.id or is_usual:
+                yield link(own, service)

@@ -39,9 +39,13 @@ from backends.operations.workflows.adoption.survey import Presence, locate_guest
 
 
 class Adoption(Struct, frozen=True):
+    """The plan to put a libvirt domain under Pacemaker."""
+
     intent: AdoptionIntent
     path: str
+    """The config file from which Pacemaker will start the guest."""
     files: tuple[Command, ...]
+    """The commands that write it on the nodes."""
     edits: tuple[Command, ...]
     """The write that creates the resource."""
     limits: tuple[tuple[str, str], ...]
@@ -51,18 +55,22 @@ class Adoption(Struct, frozen=True):
     definitions: tuple[Command, ...]
     """The updates of libvirt's own definitions."""
     found: Mapping[str, Presence]
+    """What each node had of the domain when this was planned."""
 
     @property
     def commands(self) -> tuple[Command, ...]:
+        """Return all commands of the adoption, in the order in which they are sent."""
         autostart = _list_autostart(self.intent, on=False)
         end = resource_commands.release(self.intent.name, None)
         return (*self.files, *self.definitions, *self.edits, *autostart, end)
 
 
 async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
+    """Write the definitions, create the resource in maintenance mode, and hand the guest over."""
     plan, intent = proposal.plan, proposal.plan.intent
 
     async def require_as_planned() -> None:
+        """Raise `Refused` if the name has been taken or the guest has moved since the plan."""
         if not _is_held(run, intent):
             require_unclaimed(run.cluster, intent.name, intent.domain)
             await _require_in_place(run, intent)
@@ -82,11 +90,11 @@ async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
             raise WorkflowFailed(
                 f"{intent.domain} was not adopted: {error.text}", fix=fix
             ) from error
-        await _finish(part, intent)
+        await _finish_adoption(part, intent)
 
 
 def require_unclaimed(cluster: Cluster, name: str, domain: str) -> None:
-    """Raises `Refused`."""
+    """Raise `Refused` if the domain already has a resource, or this resource name is taken."""
     for vm in cluster.vms:
         if (vm.domain or vm.id) == domain:
             raise Refused(f"the domain {domain} belongs to the VM {vm.id} already")
@@ -95,8 +103,10 @@ def require_unclaimed(cluster: Cluster, name: str, domain: str) -> None:
 
 
 async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]:
+    """Return the nodes where libvirt runs the guest. Raises `Refused` unless that is as planned."""
     nodes = await locate_guest(run.backend, intent.domain)
-    if nodes != ((intent.node,) if intent.is_running else ()):
+    expected = (intent.node,) if intent.is_running else ()
+    if nodes != expected:
         raise Refused(f"libvirt now has its guest on {all_of(nodes) if nodes else 'no node'}")
     return nodes
 
@@ -112,16 +122,19 @@ async def _require_unchanged(run: Run, plan: Adoption) -> None:
 
 
 def _is_held(run: Run, intent: AdoptionIntent) -> bool:
+    """Return whether the new resource exists, and this operation still holds it in maintenance."""
     return any(each.resource == intent.name for each in run.records)
 
 
 def _list_autostart(intent: AdoptionIntent, *, on: bool) -> list[Command]:
+    """Return the commands that turn libvirt's autostart on or off, where the domain had it."""
     return [
         definition_commands.set_autostart(intent.domain, node, on=on) for node in intent.autostart
     ]
 
 
-async def _finish(run: Run, intent: AdoptionIntent) -> None:
+async def _finish_adoption(run: Run, intent: AdoptionIntent) -> None:
+    """Hand the guest over to Pacemaker or else remove its resource again, and close the entry."""
     name, run = intent.name, run.about(intent.name)
     if _is_held(run, intent):
         try:
@@ -129,7 +142,7 @@ async def _finish(run: Run, intent: AdoptionIntent) -> None:
         except VmferryError as error:
             if not _is_held(run, intent):
                 raise
-            await _take_back(run, intent, error.text)
+            await _revert_adoption(run, intent, error.text)
             what = f"{intent.domain} was not adopted: {error.text}"
             raise WorkflowFailed(what, fix=error.fix) from error
     if (vm := run.cluster.vm(name)) is None:
@@ -141,9 +154,12 @@ async def _finish(run: Run, intent: AdoptionIntent) -> None:
 
 
 async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
+    """Wait for Pacemaker's probes, turn autostart off, and end the resource's maintenance mode."""
     name, end = intent.name, resource_commands.release(intent.name, None)
 
     async def require_found() -> None:
+        """Raise `Refused` unless Pacemaker agrees with libvirt, and would leave the guest as it
+        is."""
         nodes, vm = await _require_in_place(run, intent), require_vm(run.cluster, name)
         if vm.failed or vm.nodes != nodes:
             raise await explain_disagreement(run.backend, vm, nodes)
@@ -165,10 +181,12 @@ async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
 
 
 def _is_probed(name: str, cluster: Cluster) -> bool:
+    """Return whether Pacemaker has finished probing for this VM on all nodes."""
     return not _list_unprobed(name, cluster)
 
 
 def _list_unprobed(name: str, cluster: Cluster) -> list[str]:
+    """Return the nodes whose probe for this VM is missing or pending."""
     vm = require_vm(cluster, name)
     probed = {*vm.settings.unprobed_nodes, *(operation.node for operation in vm.history)}
     pending = {operation.node for operation in vm.history if operation.pending}
@@ -176,7 +194,8 @@ def _list_unprobed(name: str, cluster: Cluster) -> list[str]:
     return sorted(pending | (hosts - probed))
 
 
-async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:
+async def _revert_adoption(run: Run, intent: AdoptionIntent, why: str) -> None:
+    """Remove the new resource again, and leave its guest alone. Raises `WorkflowFailed`."""
     name = intent.name
     run.say(Stage.RELEASING, f"removing {name} again: {why}")
     try:
@@ -190,8 +209,10 @@ async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:
 
 
 async def _close_unadopted(run: Run, intent: AdoptionIntent) -> None:
-    """Restores the autostart. If that fails, the entry stays for the next start."""
-    for off, on in zip(*(_list_autostart(intent, on=each) for each in (False, True)), strict=True):
+    """Restore the autostart, and close the entry. If that fails, it stays for the next start."""
+    turning_off = _list_autostart(intent, on=False)
+    turning_on = _list_autostart(intent, on=True)
+    for off, on in zip(turning_off, turning_on, strict=True):
         if off.meaning in run.entry.sent:
             try:
                 await run.on_node(on, Stage.RELEASING)
@@ -203,7 +224,8 @@ async def _close_unadopted(run: Run, intent: AdoptionIntent) -> None:
     run.entry.close("not adopted", End.REJECTED)
 
 
-def _undo(cluster: Cluster, intent: AdoptionIntent, past: PastAction) -> PastAction:
+def _plan_undo(cluster: Cluster, intent: AdoptionIntent, past: PastAction) -> PastAction:
+    """Offer the release of the VM as the undo of its adoption."""
     if cluster.vm(intent.name) is None:
         return replace(past, why_not=f"there is no resource {intent.name}")
     propose = partial(propose_release, name=intent.name, undoes=intent.at)
@@ -211,5 +233,5 @@ def _undo(cluster: Cluster, intent: AdoptionIntent, past: PastAction) -> PastAct
 
 
 ADOPTION = OperationSpec(
-    AdoptionIntent, lambda intent: f"adopting {intent.domain}", _finish, undo=_undo
+    AdoptionIntent, lambda intent: f"adopting {intent.domain}", _finish_adoption, undo=_plan_undo
 )

@@ -49,7 +49,7 @@ class Presence(Struct, frozen=True):
 
 
 def list_present(cluster: Cluster) -> list[str]:
-    """The nodes that can be asked. Raises `Refused` while the members of the cluster change."""
+    """Return the nodes that can be asked. Raises `Refused` while the cluster's members change."""
     for node in cluster.nodes:
         if node.state in (NodeState.UNCLEAN, NodeState.PENDING):
             raise Refused(f"{node.name} is {node.state}", fix="wait until that is over")
@@ -59,7 +59,8 @@ def list_present(cluster: Cluster) -> list[str]:
 async def survey(
     backend: Backend, nodes: Iterable[str], domain: str, path: str
 ) -> dict[str, Presence]:
-    """Nodes without libvirt are left out. Raises `Refused` if an answer is missing."""
+    """Ask these nodes what they have of a domain and its config file. Nodes without libvirt are
+    left out. Raises `Refused` if an answer is missing."""
     probes = (
         *(Probe(DOMAINS.name, DOMAINS.script), _DEFINED, _AUTOSTART),
         *dump_probes(domain),
@@ -67,13 +68,14 @@ async def survey(
     )
     answers = await backend.examine(dict.fromkeys(nodes, probes))
     return {
-        node: _parse(facts, domain)
+        node: _parse_presence(facts, domain)
         for node, facts in answers.items()
         if not facts.outputs.get(DOMAINS.name, NO_ANSWER).missing
     }
 
 
-def _parse(facts: Facts, domain: str) -> Presence:
+def _parse_presence(facts: Facts, domain: str) -> Presence:
+    """Return what one node's answers say about the domain. Raises `Refused` if one is missing."""
     read = partial(require_output, facts, domain)
     runs, is_defined, autostarts = (
         domain in map(str.strip, read(each.name).splitlines())
@@ -85,13 +87,13 @@ def _parse(facts: Facts, domain: str) -> Presence:
 
 
 def identify(xml: str | None) -> tuple[str | None, str | None]:
-    """The name and the UUID in a definition."""
+    """Return the name and the UUID in a definition."""
     domain = parse_domain(xml)
     return (None, None) if domain is None else (domain.name or None, domain.uuid)
 
 
 async def locate_guest(backend: Backend, domain: str) -> tuple[str, ...]:
-    """The nodes that run it now. Raises `Refused` if one does not tell."""
+    """Return the nodes where libvirt runs the domain now. Raises `Refused` if one does not tell."""
     nodes = (
         n for n in backend.cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
     )

@@ -18,6 +18,8 @@ from backends.pacemaker.xml import number
 
 
 class Utilization(Struct, frozen=True):
+    """The utilization attributes of a new VM, and warnings about those that are in doubt."""
+
     values: Mapping[str, str]
     warnings: tuple[str, ...]
 
@@ -26,14 +28,14 @@ def derive_utilization(cluster: Cluster, peers: Sequence[Resource], guest: Domai
     """Return a value or a warning for each attribute that most of the other VMs have."""
     values, warnings = {}, []
     for name in dict.fromkeys(name for each in peers for name in each.utilization):
-        examples = [
-            (value, cluster.vm(each.id))
-            for each in peers
-            if (value := number(each.utilization.get(name))) is not None
-        ]
+        examples = []
+        for peer in peers:
+            value = number(peer.utilization.get(name))
+            if value is not None:
+                examples.append((value, cluster.vm(peer.id)))
         if 2 * len(examples) <= len(peers):
-            continue
-        own, is_sure = _derive(name, examples, guest)
+            continue  # Most VMs do without it.
+        own, is_sure = _derive_value(name, examples, guest)
         if own is None:
             warnings.append(f"set its utilization {name} yourself: until then it counts as 0")
             continue
@@ -43,28 +45,50 @@ def derive_utilization(cluster: Cluster, peers: Sequence[Resource], guest: Domai
     return Utilization(values, tuple(warnings))
 
 
-def _derive(
+def _derive_value(
     name: str, examples: Sequence[tuple[int, VM | None]], guest: Domain
 ) -> tuple[int | None, bool]:
-    """Return the value, and whether it follows from a rule that the examples show."""
+    """Return the guest's value of one attribute, and whether it follows from a rule that the
+    examples show. `examples`: the values of other VMs."""
     cpus, memory = guest.current_vcpus, guest.memory_bytes or 0
-    by_cpus = [Fraction(n * cpus, vm.vcpus) for n, vm in examples if vm and vm.vcpus]
-    by_memory = [
-        Fraction(n * memory, vm.memory_bytes) for n, vm in examples if vm and vm.memory_bytes
-    ]
-    constant = examples[0][0] if len({value for value, _ in examples}) == 1 else None
+    # What the guest would get if it were counted like each example, per CPU and per byte.
+    by_cpus, by_memory = [], []
+    for value, vm in examples:
+        if vm and vm.vcpus:
+            by_cpus.append(Fraction(value * cpus, vm.vcpus))
+        if vm and vm.memory_bytes:
+            by_memory.append(Fraction(value * memory, vm.memory_bytes))
+    values = {value for value, _ in examples}
+    constant = values.pop() if len(values) == 1 else None
     if re.search("mem|ram", name, re.IGNORECASE):
         scaled = by_memory
     elif re.search("cpu|core", name, re.IGNORECASE):
         scaled = by_cpus
-    elif constant is not None:
-        return constant, len({*by_cpus}) > 1 and len({*by_memory}) > 1
     else:
-        fits = {each[0] for each in (by_cpus, by_memory) if each[1:] and len({*each}) == 1}
-        return (math.ceil(max(fits)) if fits else None), len(fits) == 1
-    if (usual := majority(scaled)) is not None:
+        return _derive_without_unit(constant, by_cpus, by_memory)
+    usual = majority(scaled)
+    if usual is not None:
         return math.ceil(usual), True
     of_agent = {"cpu": cpus, "hv_memory": memory >> 20, "host_memory": memory >> 20}
     if name in of_agent:
         return of_agent[name], True
-    return (constant or math.ceil(median_high(scaled)) if scaled else None), False
+    if not scaled:
+        return None, False
+    return constant or math.ceil(median_high(scaled)), False
+
+
+def _derive_without_unit(
+    constant: int | None, by_cpus: Sequence[Fraction], by_memory: Sequence[Fraction]
+) -> tuple[int | None, bool]:
+    """Return the value of an attribute whose name does not say what it counts, and whether that
+    is certain. `constant`: the value that all other VMs have, if they agree."""
+    if constant is not None:
+        # Only guests of different sizes show that it does not depend on the size.
+        return constant, len(set(by_cpus)) > 1 and len(set(by_memory)) > 1
+    proportional = set()
+    for scaled in (by_cpus, by_memory):
+        if len(scaled) > 1 and len(set(scaled)) == 1:
+            proportional.add(scaled[0])
+    if not proportional:
+        return None, False
+    return math.ceil(max(proportional)), len(proportional) == 1

@@ -24,11 +24,11 @@ _UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
 
 
 def plan_constraint(request: Request) -> Change | str:
-    """A ban or a preference. Its node is by default the one where the VM runs."""
+    """Plan a ban or a preference, by default for the node where the VM runs."""
     vm = request.vm
     if (node := request.node or vm.node) is None:
         return f"{vm.id} is not running: name the node"
-    plan = _ban if request.kind is ChangeKind.BAN else _prefer
+    plan = _plan_ban if request.kind is ChangeKind.BAN else _plan_preference
     reason = why_unmanaged(vm)
     if reason and (vm.orphan or _would_move(vm, request.kind, node)):
         return reason  # It would move once it is managed again, and nobody would protect it.
@@ -40,19 +40,20 @@ def plan_constraint(request: Request) -> Change | str:
 
 
 def _would_move(vm: VM, kind: ChangeKind, node: str) -> bool:
+    """Return whether this ban or preference asks the VM to leave a node where it runs."""
     if kind is ChangeKind.BAN:
         return node in vm.nodes
     return any(each != node for each in vm.nodes)
 
 
-def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
-    """Keep a VM from a node."""
-    old = _having(vm, ConstraintKind.BAN, node)
+def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+    """Plan to keep a VM from a node, or to change the lifetime of its ban there."""
+    old = _find_constraints(vm, ConstraintKind.BAN, node)
     new = Constraint(f"cli-ban-{vm.id}-on-{node}", vm.id, node, ConstraintKind.BAN)
     if any(is_in_force(cluster, each) for each in old):
         # Only the lifetime changes. Between two bans, the VM could return.
-        end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
-        renewal = _overwrite(replace(new, expires=end))
+        end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
+        renewal = _step_to_overwrite(replace(new, expires=end))
         return Change(
             ChangeKind.BAN,
             (renewal,),
@@ -62,47 +63,57 @@ def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change 
             lifetime_s=lifetime_s,
             replaces=(new.id,),
         )
-    ban = Step(constraint_commands.ban(vm.id, node, _duration(lifetime_s)), Outcome.AWAY, node)
-    steps, undo = (*map(_lift, old), ban), (_lift(new),)
+    ban = Step(
+        constraint_commands.ban(vm.id, node, _format_duration(lifetime_s)), Outcome.AWAY, node
+    )
+    steps, undo = (*map(_step_to_lift, old), ban), (_step_to_lift(new),)
     return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
 
 
-def _prefer(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
-    """Have a VM run on a node whenever it can. This replaces its preference, and its ban there."""
-    old = (*_having(vm, ConstraintKind.PREFER), *_having(vm, ConstraintKind.BAN, node))
+def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+    """Plan that a VM runs on a node whenever it can. This replaces its preference, and its ban
+    there."""
+    old = (
+        *_find_constraints(vm, ConstraintKind.PREFER),
+        *_find_constraints(vm, ConstraintKind.BAN, node),
+    )
     replaced = tuple(each for each in old if is_in_force(cluster, each))
-    end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
+    end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
     new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
     # `crm_resource --move` would also delete a ban that a colleague has set since the plan.
-    steps = (*map(_lift, old), _set(new))
+    steps = (*map(_step_to_lift, old), _step_to_set(new))
     if any(each.id == new.id for each in replaced):
         # Between two preferences, the VM could leave for a third node.
-        steps = (*(_lift(each) for each in old if each.id != new.id), _overwrite(new))
+        steps = (
+            *(_step_to_lift(each) for each in old if each.id != new.id),
+            _step_to_overwrite(new),
+        )
     return Change(
         ChangeKind.PREFER,
         steps,
-        _restore(replaced, new),
+        _plan_undo(replaced, new),
         vm.id,
         vm.node or "",
         lifetime_s=lifetime_s,
-        undo_until=min(filter(None, map(_end, replaced)), default=None),
+        undo_until=min(filter(None, map(_parse_expiry, replaced)), default=None),
         replaces=tuple(f"{each.id} ({each.node or 'by rule'})" for each in replaced),
     )
 
 
-def _restore(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, ...]:
+def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, ...]:
     """Return the steps that undo a preference. A new lifetime or a replaced rule has none."""
-    others = [_set(each) for each in replaced if each.id != new.id]
+    others = [_step_to_set(each) for each in replaced if each.id != new.id]
     earlier = next((each for each in replaced if each.id == new.id), None)
     if earlier is None:
-        return (_lift(new), *others)
+        return (_step_to_lift(new), *others)
     if earlier.node in (None, new.node):
         return ()
-    return (_overwrite(earlier), *others)
+    return (_step_to_overwrite(earlier), *others)
 
 
 def _is_preferred_as_asked(request: Request, node: str) -> bool:
-    bans = _having(request.vm, ConstraintKind.BAN, node)
+    """Return whether the VM already prefers the node for that long, and is not banned there."""
+    bans = _find_constraints(request.vm, ConstraintKind.BAN, node)
     is_banned = any(is_in_force(request.cluster, each) for each in bans)
     return not is_banned and lasts_as_asked(request, ConstraintKind.PREFER, node)
 
@@ -111,71 +122,79 @@ def plan_lift(request: Request) -> Change | str:
     """Remove the ban or the preference for a node; without a node, the only one."""
     cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
     is_ban = kind is ChangeKind.LIFT_BAN
-    found = _having(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
+    found = _find_constraints(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
     if not found:
         has_not = "is not banned from" if is_ban else "does not prefer"
         return f"{vm.id} {has_not} {node or 'any node'}"
     lifted = found[0]
     if len(found) > 1 or lifted.node is None:
         return f"name the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
-    undo = (_set(lifted),) if is_in_force(cluster, lifted) else ()
-    return Change(kind, (_lift(lifted),), undo, vm.id, vm.node or "", undo_until=_end(lifted))
+    undo = (_step_to_set(lifted),) if is_in_force(cluster, lifted) else ()
+    return Change(
+        kind, (_step_to_lift(lifted),), undo, vm.id, vm.node or "", undo_until=_parse_expiry(lifted)
+    )
 
 
 def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
     """Set a constraint again as it was; `None` if it has expired, or if another has its id."""
-    vm, end = cluster.vm(removed.vm), _end(removed)
+    vm, end = cluster.vm(removed.vm), _parse_expiry(removed)
     if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
     if any(each.id == removed.id for each in vm.constraints):
         return None
     kind = ChangeKind.BAN if removed.kind is ConstraintKind.BAN else ChangeKind.PREFER
     left_s = None if end is None else end - cluster.taken_at
-    steps, undo = (_set(removed),), (_lift(removed),)
+    steps, undo = (_step_to_set(removed),), (_step_to_lift(removed),)
     return Change(kind, steps, undo, vm.id, vm.node or "", lifetime_s=left_s)
 
 
 def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
     """Return whether the VM has such a constraint, for about as long as the request asks."""
-    for each in _having(request.vm, kind, node):
+    for each in _find_constraints(request.vm, kind, node):
         if each.expires is None:
             return request.lifetime_s is None
-        end = _end(each)
+        end = _parse_expiry(each)
         if end is not None and request.lifetime_s is not None:
             difference_s = abs(request.cluster.taken_at + request.lifetime_s - end)
             return is_in_force(request.cluster, each) and difference_s <= _REPEATED_WITHIN_S
     return False
 
 
-def _having(vm: VM, kind: ConstraintKind, node: str | None = None) -> tuple[Constraint, ...]:
+def _find_constraints(
+    vm: VM, kind: ConstraintKind, node: str | None = None
+) -> tuple[Constraint, ...]:
+    """Return the VM's constraints of this kind, for this node or else for any."""
     return tuple(c for c in vm.constraints if c.kind is kind and node in (None, c.node))
 
 
-def _set(constraint: Constraint) -> Step:
+def _step_to_set(constraint: Constraint) -> Step:
+    """Return the step that adds this constraint."""
     command = constraint_commands.add_constraint(constraint)
     return Step(command, _SET[constraint.kind], constraint.node or "")
 
 
-def _overwrite(constraint: Constraint) -> Step:
-    """Replace the constraint of that id by a patch. `cibadmin --modify` would merge the two."""
-    step = _set(constraint)
+def _step_to_overwrite(constraint: Constraint) -> Step:
+    """Return the step that replaces the constraint of that id. It is a patch, because `cibadmin
+    --modify` would merge the two."""
+    step = _step_to_set(constraint)
     return replace(step, command=edit_marks.permanent(step.command))
 
 
-def _lift(constraint: Constraint) -> Step:
-    """`crm_resource --clear` would remove both the ban and the preference for the node."""
+def _step_to_lift(constraint: Constraint) -> Step:
+    """Return the step that deletes this constraint by its id. `crm_resource --clear` would remove
+    both the ban and the preference for the node."""
     command = constraint_commands.delete_constraint(constraint.id)
     return Step(command, _LIFTED[constraint.kind], constraint.node or "")
 
 
 def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:
-    """An expired constraint stays in the configuration, but has no effect."""
-    end = _end(constraint)
+    """Return whether a constraint has not expired. An expired one stays in the configuration."""
+    end = _parse_expiry(constraint)
     return end is None or cluster.taken_at < end
 
 
-def _end(constraint: Constraint) -> float | None:
-    """When it expires, in epoch seconds; `None` if it does not, or if that is not known."""
+def _parse_expiry(constraint: Constraint) -> float | None:
+    """Return when a constraint expires, in epoch seconds; `None` if never, or if not known."""
     try:
         end = datetime.fromisoformat(re.sub(" (?=[-+Z])", "", constraint.expires or ""))
     except ValueError:
@@ -183,13 +202,14 @@ def _end(constraint: Constraint) -> float | None:
     return end.timestamp() if end.tzinfo is not None else None
 
 
-def _date(moment: float) -> str:
-    """Rounded up to a minute, so that a plan that is made again has the same command."""
+def _format_expiry(moment: float) -> str:
+    """Format a time for a rule. It is rounded up to a minute, so that a plan that is made again has
+    the same command."""
     return f"{datetime.fromtimestamp(math.ceil(moment / 60) * 60, UTC):%Y-%m-%d %H:%M:%SZ}"
 
 
-def _duration(seconds: int | None) -> str | None:
-    """As ISO 8601 has it."""
+def _format_duration(seconds: int | None) -> str | None:
+    """Return a lifetime as an ISO 8601 duration, in the largest unit that divides it."""
     if seconds is None:
         return None
     return next(form.format(seconds // unit) for unit, form in _UNITS if seconds % unit == 0)

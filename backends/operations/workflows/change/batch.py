@@ -14,6 +14,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.meaning import Verb
 from backends.model.overview import Editable
+from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.side_effects import predict_side_effects
@@ -45,7 +46,7 @@ from backends.operations.workflows.change.messages import describe_batch
 from backends.operations.workflows.change.pins import pin_restart, plan_pins
 from backends.operations.workflows.change.prediction import why_no_effect
 from backends.operations.workflows.change.proofs import list_unmet
-from backends.operations.workflows.change.proposal import draft_change, plan_undo
+from backends.operations.workflows.change.proposal import draft_change, drop_reasons, plan_undo
 from backends.operations.workflows.change.run import join_steps, make_changes
 
 Planned = Mapping[str, Change | str]
@@ -74,36 +75,36 @@ async def propose_changes(context: Context, planned: Planned) -> AnyProposal:
         changes = [part.plan for part in draft.plan]
     if draft.refusal is not None:
         return draft
+    draft = _word_for_several(draft, cluster, changes)
+    if changes[0].kind is ChangeKind.START:
+        draft = await _add_sizes(draft)
+    return await complete(draft)
+
+
+def _word_for_several(
+    draft: AnyProposal, cluster: Cluster, changes: Sequence[Change]
+) -> AnyProposal:
+    """Return the draft with one warning and one confirmation for all its changes."""
+    spec = SPECS[changes[0].kind]
     names = [each.vm for each in changes]
-    told = [replace(a, reason=None) if a.resource in names else a for a in draft.work.actions]
-    draft = replace(
+    actions = drop_reasons(draft.work.actions, names)
+    effects = (*_list_warnings(cluster, changes), *describe_actions(cluster, actions))
+    if spec.stops_guest:
+        draft = replace(draft, work=replace(draft.work, actions=actions))
+    hazard = spec.hazard.format(name_or_count(names))
+    return replace(
         draft,
         label=spec.label,
-        work=replace(
-            draft.work,
-            actions=tuple(told) if spec.stops_guest else draft.work.actions,
-        ),
-        briefing=replace(
-            draft.briefing,
-            effects=(*_describe(cluster, changes), *describe_actions(cluster, told)),
-        ),
-        stakes=replace(
-            draft.stakes,
-            hazard=spec.hazard.format(name_or_count(names)),
-            words=(spec.word,) if spec.word else (),
-        ),
+        briefing=replace(draft.briefing, effects=effects),
+        stakes=replace(draft.stakes, hazard=hazard, words=(spec.word,) if spec.word else ()),
     )
-    if changes[0].kind is ChangeKind.START:
-        starts = {each.resource: each.target for each in draft.work.actions if each.revives}
-        draft = replace(
-            draft,
-            table=replace(
-                draft.table,
-                sized=await read_sizes(context.backend, starts),
-                newcomers=(*starts,),
-            ),
-        )
-    return await complete(draft)
+
+
+async def _add_sizes(draft: AnyProposal) -> AnyProposal:
+    """Return the draft with the sizes of the VMs that it starts, to check the nodes' memory."""
+    starts = {each.resource: each.target for each in draft.work.actions if each.revives}
+    sized = await read_sizes(draft.context.backend, starts)
+    return replace(draft, table=replace(draft.table, sized=sized, newcomers=tuple(starts)))
 
 
 def _can_share_writes(cluster: Cluster, change: Change) -> bool:
@@ -115,11 +116,17 @@ def _can_share_writes(cluster: Cluster, change: Change) -> bool:
     )
 
 
-def _describe(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
-    spec, vms = SPECS[changes[0].kind], [each.vm for each in changes if cluster.vm(each.vm)]
+def _list_warnings(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
+    """Return one warning for all VMs, and those of the changes that it does not cover."""
+    spec = SPECS[changes[0].kind]
+    vms = [each.vm for each in changes if cluster.vm(each.vm)]
     texts = [spec.warning_for_several.format(some_of(vms))] if vms else []
-    texts += (warning_of(cluster, c) for c in changes if not spec.warning or c.vm not in vms)
-    return [Remark(text, Level.HARM if spec.hazard else Level.CAUTION) for text in texts if text]
+    for change in changes:
+        is_covered = spec.warning and change.vm in vms
+        if not is_covered:
+            texts.append(warning_of(cluster, change))
+    level = Level.HARM if spec.hazard else Level.CAUTION
+    return [Remark(text, level) for text in texts if text]
 
 
 async def _draft_batch(
@@ -127,22 +134,16 @@ async def _draft_batch(
 ) -> Proposal[tuple[Change, ...]]:
     """Draft one write for each step. Pacemaker then orders the VMs by their constraints."""
     backend, cluster, spec = context.backend, context.backend.cluster, SPECS[wanted[0].kind]
-    pending = () if spec.stops_guest else await backend.simulate(())
-    skipped = {vm: why for vm, why in reasons.items() if vm not in context.edits.left_out}
-    while True:
-        changes = [c for c in wanted if c.vm not in skipped and c.vm not in context.edits.left_out]
-        steps = range(len(wanted[0].steps))
-        commands = tuple(edit for number in steps for edit in join_steps(changes, number))
-        actions = await predict_side_effects(backend, commands) if changes else ()
-        due = (*actions, *pending)
-        if not (futile := {c.vm: why for c in changes if (why := why_no_effect(cluster, c, due))}):
-            break
-        skipped |= futile
+    changes, actions, skipped = await _choose_effective(context, wanted, reasons)
+    commands = _list_writes(changes)
     if wanted[0].kind is ChangeKind.RESTART:
         pinned, actions = await plan_pins(backend, commands, actions)
         changes = [replace(each, pinned=pinned) for each in changes]
         commands = pin_restart(cluster, commands, pinned)
-    vms, stopped = [each.vm for each in changes], stopped_guests(cluster, actions)
+    vms = [each.vm for each in changes]
+    stopped = stopped_guests(cluster, actions)
+    # A skipped VM may be stopped all the same, if it depends on another.
+    untouched = {vm: why for vm, why in skipped.items() if vm not in stopped}
     names = name_or_count(vms or [each.vm for each in wanted])
     return Proposal(
         context=context,
@@ -161,9 +162,7 @@ async def _draft_batch(
         ),
         traits=Traits(is_batch=True),
         table=VmTable(
-            rows=list_skipped(
-                cluster, {vm: why for vm, why in skipped.items() if vm not in stopped}
-            ),
+            rows=list_skipped(cluster, untouched),
             editable=Editable.LEAVE_OUT,
         ),
         stakes=Stakes(
@@ -174,12 +173,47 @@ async def _draft_batch(
     )
 
 
+async def _choose_effective(
+    context: Context, wanted: Sequence[Change], reasons: Mapping[str, str]
+) -> tuple[list[Change], tuple[Action, ...], dict[str, str]]:
+    """Return the changes that Pacemaker would act on, its actions, and why each other VM is
+    skipped. `reasons`: why some VMs have no change to begin with."""
+    backend, cluster = context.backend, context.backend.cluster
+    left_out = context.edits.left_out
+    pending = () if SPECS[wanted[0].kind].stops_guest else await backend.simulate(())
+    skipped = {vm: why for vm, why in reasons.items() if vm not in left_out}
+    while True:  # Without one change, another may lose its effect too.
+        changes = [each for each in wanted if each.vm not in skipped and each.vm not in left_out]
+        if not changes:
+            return [], (), skipped
+        actions = await predict_side_effects(backend, _list_writes(changes))
+        due = (*actions, *pending)
+        futile = {}
+        for change in changes:
+            if why := why_no_effect(cluster, change, due):
+                futile[change.vm] = why
+        if not futile:
+            return changes, actions, skipped
+        skipped |= futile
+
+
+def _list_writes(changes: Sequence[Change]) -> tuple[Command, ...]:
+    """Return the edits of all changes, as one write for each step."""
+    if not changes:
+        return ()
+    edits: list[Command] = []
+    for number in range(len(changes[0].steps)):
+        edits += join_steps(changes, number)
+    return tuple(edits)
+
+
 async def _run_batch(proposal: Proposal[tuple[Change, ...]], run: Run) -> None:
     """Carry out a confirmed batch."""
     await make_changes(run, proposal.plan, confirmed=proposal.stakes.stopped)
 
 
-def _undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction:
+def _plan_batch_undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction:
+    """Offer to undo a batch for the VMs where that is still possible, or say why it is for none."""
     undos = {c.vm: plan_undo(cluster, replace(c, at=intent.at), past) for c in intent.changes}
     if not any(each.change for each in undos.values()):
         why = why_nothing_is_left({vm: each.why_not for vm, each in undos.items()})
@@ -189,4 +223,4 @@ def _undo(cluster: Cluster, intent: BatchIntent, past: PastAction) -> PastAction
     return replace(past, propose=partial(propose_changes, planned=planned), edits=edits)
 
 
-BATCH = OperationSpec(BatchIntent, describe_batch, finish_batch, undo=_undo)
+BATCH = OperationSpec(BatchIntent, describe_batch, finish_batch, undo=_plan_batch_undo)

@@ -19,7 +19,7 @@ from backends.operations.workflows.change.request import Request
 
 
 def plan_cleanup(request: Request) -> Change | str:
-    """The cleanup of a VM or another resource, or why it is not possible now."""
+    """Plan the cleanup of a VM or another resource, or return why it is not possible now."""
     cluster, name = request.cluster, request.name
     nodes = list(dict.fromkeys(each.node for each in cluster.failures if each.resource == name))
     if not nodes:
@@ -29,12 +29,14 @@ def plan_cleanup(request: Request) -> Change | str:
     if not nodes:
         return f"the failures on {all_of(lost)} stay until Pacemaker runs there again"
     if (vm := cluster.vm(name)) is not None:
-        return _of_vm(cluster, ChangeKind.CLEANUP, vm, [*_former_hosts(cluster, vm, nodes), *nodes])
-    return _of_resource(cluster, ChangeKind.CLEANUP, name, nodes)
+        return _plan_vm_probes(
+            cluster, ChangeKind.CLEANUP, vm, [*_list_former_hosts(cluster, vm, nodes), *nodes]
+        )
+    return _plan_resource_probes(cluster, ChangeKind.CLEANUP, name, nodes)
 
 
-def _former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:
-    """The other nodes whose history has to go with that on these. A `migrate_to` without its
+def _list_former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:
+    """Return the other nodes whose history has to go with that on these. A `migrate_to` without its
     `migrate_from` looks like a migration that never arrived, and restarts the guest (2.1.5)."""
     departures = [op for op in vm.history if op.task == "migrate_to"]
     if not any(op.target in nodes for op in departures):
@@ -44,7 +46,7 @@ def _former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:
 
 
 def plan_refresh(request: Request) -> Change | str:
-    """The refresh on all nodes where Pacemaker runs, or why it is not possible now."""
+    """Plan a probe on all nodes where Pacemaker runs, or return why that is not possible now."""
     cluster = request.cluster
     resource = cluster.resource(request.name) or request.vm
     nodes = [n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST]
@@ -57,20 +59,21 @@ def plan_refresh(request: Request) -> Change | str:
     if not nodes:
         return f"there is no node on which Pacemaker would probe {resource.id}"
     if isinstance(resource, VM):
-        return _of_vm(cluster, ChangeKind.REFRESH, resource, nodes)
-    return _of_resource(cluster, ChangeKind.REFRESH, resource.id, nodes)
+        return _plan_vm_probes(cluster, ChangeKind.REFRESH, resource, nodes)
+    return _plan_resource_probes(cluster, ChangeKind.REFRESH, resource.id, nodes)
 
 
-def _of_resource(
+def _plan_resource_probes(
     cluster: Cluster, kind: ChangeKind, name: str, nodes: Sequence[str]
 ) -> Change | str:
-    """`--cleanup` would also delete the history of a VM in the same group."""
+    """Plan to probe a resource that runs no VM on these nodes, or return why that is unsafe."""
     resource = cluster.resource(name)
     if resource is not None and resource.roles and cluster.startup_probes is not True:
         return (
             f"enable-startup-probes is not true: Pacemaker would consider {name} stopped, start it "
             "a second time, and restart what depends on it"
         )
+    # `--cleanup` would also delete the history of a VM in the same group.
     groups = {vm.group for vm in cluster.vms if vm.group is not None}
     alone = kind is ChangeKind.REFRESH or (resource is not None and resource.parent in groups)
     command = history_commands.reprobe if alone else history_commands.cleanup
@@ -78,7 +81,10 @@ def _of_resource(
     return Change(kind, steps, vm=name)
 
 
-def _of_vm(cluster: Cluster, kind: ChangeKind, vm: VM, nodes: Sequence[str]) -> Change | str:
+def _plan_vm_probes(
+    cluster: Cluster, kind: ChangeKind, vm: VM, nodes: Sequence[str]
+) -> Change | str:
+    """Plan to probe a VM on these nodes in maintenance mode, or return why that is unsafe."""
     name = vm.id
     if failed_migration(vm) is not None:
         return f"a migration of {name} has failed: `vmferry abort {name}` recovers it (key a)"

@@ -17,7 +17,7 @@ def plan_change(
     node: str | None = None,
     lifetime_s: int | None = None,
 ) -> Change | str:
-    """The change of this VM, node or resource with its commands, or why it is not possible now.
+    """Plan a change of this VM, node or resource, or return why it is not possible now.
 
     `node` and `lifetime_s` are those of a ban or a preference; the default is the node on which the
     VM runs. Raises `Unknown` if nothing has this name.
@@ -28,17 +28,22 @@ def plan_change(
         return "Pacemaker does not answer on any node"
     spec, request = SPECS[kind], Request(cluster, kind, name, node, lifetime_s)
     if spec.of_nodes:
-        return _plan(spec.plan, request)
+        return _call_planner(spec.plan, request)
     if cluster.resource(name) is not None:
-        return _plan(spec.plan_resource, request) if spec.plan_resource else f"{name} runs no VM"
+        return (
+            _call_planner(spec.plan_resource, request)
+            if spec.plan_resource
+            else f"{name} runs no VM"
+        )
     if cluster.migration(name) is not None:
         return f"{name} is being migrated"
     if node is not None:
         request.require_node(node)
-    return _plan(spec.plan, request)
+    return _call_planner(spec.plan, request)
 
 
-def _plan(planner: Planner, request: Request) -> Change | str:
+def _call_planner(planner: Planner, request: Request) -> Change | str:
+    """Return the change or why there is none, as `AlreadySo` if there is nothing to do."""
     change = planner(request)
     if isinstance(change, str) and is_already_so(request):
         return AlreadySo.of(request, change)

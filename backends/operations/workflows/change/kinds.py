@@ -14,13 +14,15 @@ from backends.operations.workflows.change.request import Planner
 
 
 class ChangeSpec(Struct, frozen=True, kw_only=True):
-    """In its texts, `{0}` is the name of the VM or node."""
+    """How a kind of change is worded and planned. In its texts, `{0}` names the VM or node."""
 
     label: str
+    """The action without its object, such as `Shut down`."""
     title: str
     doing: str
     """Such as `shutting down web1`."""
     done: str
+    """The last line after a success."""
     warning: str = ""
     """What the operator must know before anything else."""
     warning_for_several: str = ""
@@ -40,6 +42,7 @@ class ChangeSpec(Struct, frozen=True, kw_only=True):
 
     @property
     def stops_guest(self) -> bool:
+        """Return whether the purpose of this change is to stop or restart a guest."""
         return bool(self.word)
 
 
@@ -257,7 +260,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
 
 
 def warning_of(cluster: Cluster, change: Change) -> str:
-    """What the operator must know of this change before anything else; it may be empty."""
+    """Return what the operator must know of this change before anything else; it may be empty."""
     name, resource = change.name, cluster.resource(change.vm)
     if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
         what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"

@@ -16,20 +16,23 @@ END_CLUSTER_MAINTENANCE = Step(
 
 
 def switch_node_maintenance(request: Request) -> Change | str:
+    """Plan to begin or end the maintenance mode of a node, or return why not."""
     node = request.require_node(request.name)
     begin = Step(node_commands.set_node_maintenance(node.name), Outcome.IN_MAINTENANCE)
     end = Step(node_commands.end_node_maintenance(node.name), Outcome.OUT_OF_MAINTENANCE)
     steps = (begin, end) if request.kind is ChangeKind.NODE_MAINTENANCE else (end, begin)
-    return _why_no_host(node) or _switch(request, node.name, *steps, is_on=node.maintenance)
+    return _why_no_host(node) or _plan_switch(request, node.name, *steps, is_on=node.maintenance)
 
 
 def switch_cluster_maintenance(request: Request) -> Change | str:
+    """Plan to begin or end the maintenance mode of the cluster, or return why not."""
     begin, end = BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
     steps = (begin, end) if request.kind is ChangeKind.CLUSTER_MAINTENANCE else (end, begin)
-    return _switch(request, "", *steps, is_on=bool(request.cluster.maintenance))
+    return _plan_switch(request, "", *steps, is_on=bool(request.cluster.maintenance))
 
 
 def confirm_fencing(request: Request) -> Change | str:
+    """Plan to tell Pacemaker that an unclean node is off, or return why not."""
     node = request.require_node(request.name)
     if not node.unclean:
         return f"{node.name} is not waiting to be fenced"
@@ -37,13 +40,17 @@ def confirm_fencing(request: Request) -> Change | str:
     return _why_no_host(node) or Change(request.kind, (confirm,), node=node.name)
 
 
-def _switch(request: Request, node: str, step: Step, undo: Step, *, is_on: bool) -> Change | str:
+def _plan_switch(
+    request: Request, node: str, step: Step, undo: Step, *, is_on: bool
+) -> Change | str:
+    """Return the change with this step, or say that maintenance mode is already as it asks."""
     if is_on == (step.until == Outcome.IN_MAINTENANCE):
         return f"{node or 'the cluster'} is {'already' if is_on else 'not'} in maintenance mode"
     return Change(request.kind, (step,), (undo,), node=node)
 
 
 def _why_no_host(node: Node) -> str | None:
+    """Return the refusal for a guest node, and `None` for any other."""
     if node.kind is NodeKind.GUEST:
         owner = "bundle" if node.is_container else "VM"
         return f"{node.name} is a guest node: put its {owner} into maintenance mode instead"

@@ -65,7 +65,7 @@ def pin_stops(
     cluster: Cluster, stops: Sequence[Command], pinned: Sequence[str]
 ) -> tuple[Command, ...]:
     """Return the stops as one write with the pins, each for the node where its VM runs now."""
-    pins = [_pin(vm) for vm in list_pinnable(cluster, pinned)]
+    pins = [_make_pin(vm) for vm in list_pinnable(cluster, pinned)]
     return edit_marks.together("stop", (*stops, *pins)) if pins else tuple(stops)
 
 
@@ -80,7 +80,7 @@ def list_halfway(run: Run) -> set[str]:
 
 async def remove_pins(run: Run) -> None:
     """Remove the pins of a restart once its guests have started. Raises `WorkflowFailed`."""
-    await _remove(run, _list_sent(run))
+    await _remove_when_settled(run, _list_sent(run))
 
 
 @asynccontextmanager
@@ -91,11 +91,12 @@ async def removing_pins_on_failure(run: Run) -> AsyncIterator[None]:
     except WorkflowFailed:
         if any(isinstance(line, Closed) for line in run.entry.lines):
             with suppress(VmferryError):  # The first failure is the one to report.
-                await _remove(replace(run, entries=()), _list_sent(run))
+                await _remove_when_settled(replace(run, entries=()), _list_sent(run))
         raise
 
 
-async def _remove(run: Run, pins: Sequence[Pin]) -> None:
+async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
+    """Remove these pins once their VMs are at rest. Raises `WorkflowFailed` if one has to stay."""
     if not (names := _list_pinned(run.cluster, pins)):
         return
     await settled(run.backend, names)
@@ -124,6 +125,7 @@ async def _try_removal(run: Run, pins: Sequence[Pin]) -> str | None:
 
 
 def _list_pinned(cluster: Cluster, pins: Sequence[Pin]) -> list[str]:
+    """Return the VMs that still have their pins."""
     return [name for name, node in pins if has_pin(cluster.vm(name), node)]
 
 
@@ -138,12 +140,13 @@ def _list_sent(run: Run) -> list[Pin]:
 
 
 def list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
-    """Leave out VMs that have a preference, because a pin has the same id and would replace it."""
+    """Return those of these VMs that run and have no preference, which a pin would replace."""
     vms = filter(None, map(cluster.vm, names))
     return [vm for vm in vms if vm.node is not None and _find_preference(vm) is None]
 
 
 def _find_preference(vm: VM) -> Constraint | None:
+    """Return the VM's preference for a node, if it has one."""
     return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
 
 
@@ -163,18 +166,20 @@ async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
     """Return whether this login may write constraints and records. If not, it gets no pins."""
     like_records = [resource_commands.set_maintenance(vm.id) for vm in vms]
     try:
-        doubt = await backend.require_permission([*map(_pin, vms), *like_records])
+        doubt = await backend.require_permission([*map(_make_pin, vms), *like_records])
     except NotPermitted:
         return False
     return doubt is None
 
 
-def _pin(vm: VM) -> Command:
+def _make_pin(vm: VM) -> Command:
+    """Return the temporary edit that keeps a VM on its present node."""
     constraint = Constraint(f"cli-prefer-{vm.id}", vm.id, vm.node, ConstraintKind.PREFER)
     command = constraint_commands.add_constraint(constraint)
     return edit_marks.for_now(replace(command, purpose=f"keep {vm.id} on {vm.node}"))
 
 
 def _unpin(names: Iterable[str]) -> tuple[Command, ...]:
+    """Return the removal of these VMs' pins, as one write."""
     removals = (constraint_commands.delete_constraint(f"cli-prefer-{name}") for name in names)
     return edit_marks.together("unpin", removals)

@@ -56,10 +56,10 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         stopped = (change.vm, *stopped)
     targets = {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE}
     migrating = [vm for vm in cluster.vms if vm.id in targets]
+    # A start or a move has its effect too if Pacemaker is about to make it anyway.
+    due = actions if SPECS[change.kind].stops_guest else (*actions, *pending)
     objection = (
-        why_no_effect(
-            cluster, change, actions if SPECS[change.kind].stops_guest else (*actions, *pending)
-        )
+        why_no_effect(cluster, change, due)
         or _why_too_short(change, migrating)
         or why_fenced(cluster, stopped)
     )
@@ -69,7 +69,7 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
 async def _protect_bystanders(
     backend: Backend, change: Change
 ) -> tuple[Change, tuple[Action, ...]]:
-    """The change with the holds that its probes need, and its actions."""
+    """Return the change with the holds that its probes need, and its predicted actions."""
     if any(step.until == Outcome.PROBED for step in change.steps):
         bystanders = await find_bystanders(
             backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
@@ -93,13 +93,15 @@ async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
 
 
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
-    """They end last: if the probe finds the resource stopped, it is started beside them."""
+    """Return the change with these holds around its steps. They end last: if the probe finds the
+    resource stopped, it is started beside them."""
     begin = (Step(h.begin(change.vm), Outcome.IN_MAINTENANCE, bystander=h.resource) for h in holds)
     end = (Step(hold.end, Outcome.OUT_OF_MAINTENANCE, bystander=hold.resource) for hold in holds)
     return replace(change, steps=(*begin, *change.steps, *end))
 
 
 def _in_cluster_maintenance(change: Change) -> Change:
+    """Return the change with its probes in the cluster's maintenance mode, in place of holds."""
     begin = replace(BEGIN_CLUSTER_MAINTENANCE, bystander="")
     end = replace(END_CLUSTER_MAINTENANCE, bystander="")
     probes = (step for step in change.steps if step.until == Outcome.PROBED)
@@ -107,7 +109,10 @@ def _in_cluster_maintenance(change: Change) -> Change:
 
 
 def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
-    name, last, ids = change.vm, change.steps[-1], with_members(cluster, change.vm)
+    """Return why these predicted actions fall short of the stop, start or move that is asked
+    for."""
+    name, last = change.vm, change.steps[-1]
+    ids = with_members(cluster, change.vm)
     own = [action for action in actions if action.primitive in ids]
     vm = cluster.vm(name)
     if change.kind is ChangeKind.STOP and vm is not None and vm.state in TRYING_TO_RUN:
@@ -117,19 +122,31 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
-        starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
-        if all(action.is_blocked for action in starts):
-            why = f": {starts[0].reason}" if starts else " on any node"
-            again = " again" if SPECS[change.kind].stops_guest else ""
-            return f"Pacemaker would not start {name}{again}{why}"
-    elsewhere = vm is not None and vm.node not in (None, last.node)
-    arrives = any(action.target == last.node and not action.is_blocked for action in own)
-    if last.until == Outcome.PREFERRED and elsewhere and not arrives:
-        return (
-            f"Pacemaker would not move {name} there: "
-            f"`vmferry move {name} {last.node} --dry-run` says why"
-        )
+        return _why_no_start(change, own)
+    if last.until == Outcome.PREFERRED and vm is not None:
+        return _why_no_move(vm, last.node, own)
     return None
+
+
+def _why_no_start(change: Change, own: Sequence[Action]) -> str | None:
+    """Return an objection, unless the resource's own actions include a start that can be made."""
+    starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
+    if any(not action.is_blocked for action in starts):
+        return None
+    why = f": {starts[0].reason}" if starts else " on any node"
+    again = " again" if SPECS[change.kind].stops_guest else ""
+    return f"Pacemaker would not start {change.vm}{again}{why}"
+
+
+def _why_no_move(vm: VM, node: str, own: Sequence[Action]) -> str | None:
+    """Return an objection if the VM runs elsewhere, and its actions do not bring it to the node."""
+    if vm.node in (None, node):
+        return None
+    if any(action.target == node and not action.is_blocked for action in own):
+        return None
+    return (
+        f"Pacemaker would not move {vm.id} there: `vmferry move {vm.id} {node} --dry-run` says why"
+    )
 
 
 def _cuts_stop_short(cluster: Cluster, change: Change) -> bool:
@@ -139,7 +156,8 @@ def _cuts_stop_short(cluster: Cluster, change: Change) -> bool:
 
 
 def _why_too_short(change: Change, migrating: Sequence[VM]) -> str | None:
-    """A constraint that expires during the migration makes Pacemaker restart the guest."""
+    """Object to a constraint that may expire during the migration, which would restart the
+    guest."""
     needed_s = sum(
         (vm.migrate_to_timeout_s or 0) + (vm.migrate_from_timeout_s or 0) for vm in migrating
     )

@@ -15,9 +15,9 @@ from backends.model.resources import Resource, ResourceKind
 def is_reached(
     cluster: Cluster, outcome: str, vm: str, node: str, before: Collection[Call] = ()
 ) -> bool:
-    """Whether the state proves this `Outcome` for the VM; without a VM for the node, and without
-    either for the cluster. One that this version does not know is never proven. `before`: the
-    VM's operation history when the change began."""
+    """Return whether the state proves this `Outcome` for the VM; without a VM for the node, and
+    without either for the cluster. One that this version does not know is never proven. `before`:
+    the VM's operation history when the change began."""
     if outcome == Outcome.PROBED:
         return _is_probed(cluster, vm, node, before)
     if outcome in _AT_A_NODE:
@@ -26,7 +26,7 @@ def is_reached(
     if vm:
         other = cluster.resource(vm)
         if other is not None:
-            return _is_reached_by(cluster, outcome, other)
+            return _is_reached_by_resource(cluster, outcome, other)
         known = cluster.vm(vm)
         proof = _OF_A_VM.get(outcome)
         return known is not None and proof is not None and proof(known)
@@ -53,7 +53,8 @@ def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> I
         yield standing_text(vm)
 
 
-def _is_reached_by(cluster: Cluster, outcome: str, resource: Resource) -> bool:
+def _is_reached_by_resource(cluster: Cluster, outcome: str, resource: Resource) -> bool:
+    """Return whether the state proves this `Outcome` for a resource that runs no VM."""
     if outcome not in (Outcome.RUNNING, Outcome.STOPPED):
         return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
     stopped = outcome == Outcome.STOPPED
@@ -65,47 +66,51 @@ def _is_reached_by(cluster: Cluster, outcome: str, resource: Resource) -> bool:
 
 
 def is_stopped_role(role: str | None) -> bool:
-    """Whether this target role keeps a resource stopped."""
+    """Return whether this target role keeps a resource stopped."""
     return (role or "").casefold() == "stopped"
 
 
 def is_false(value: str | None) -> bool:
-    """Whether a meta attribute is set, and turns something off."""
+    """Return whether a meta attribute is set, and turns something off."""
     return value is not None and value.casefold() in ("false", "off", "no", "n", "0")
 
 
 def is_meant_to_stop(vm: VM) -> bool:
-    """Whether its target role keeps it stopped."""
+    """Return whether the VM's target role keeps it stopped."""
     return is_stopped_role(vm.target_role)
 
 
 def _is_pending(vm: VM) -> bool:
+    """Return whether Pacemaker is carrying out an operation on this VM."""
     return any(op.pending for op in vm.history)
 
 
 def _is_running(vm: VM) -> bool:
+    """Return whether the VM runs on one node, is meant to, and has no pending operation."""
     runs = vm.state in (VMState.RUNNING, VMState.PAUSED) and len(vm.nodes) == 1
     return runs and not is_meant_to_stop(vm) and not _is_pending(vm)
 
 
 def _is_stopped(vm: VM) -> bool:
+    """Return whether the VM runs nowhere, is not meant to, and has no pending operation."""
     stands = vm.state is VMState.STOPPED and not vm.nodes
     return stands and is_meant_to_stop(vm) and not _is_pending(vm)
 
 
 def _is_stopping(vm: VM) -> bool:
+    """Return whether Pacemaker has begun or finished the stop of this VM."""
     return _is_stopped(vm) or any(op.task == "stop" and op.pending for op in vm.history)
 
 
 def _is_unmanaged(vm: VM) -> bool:
-    """By its own attribute: Pacemaker also calls a VM unmanaged while its node is in
-    maintenance."""
+    """Return whether the VM has its own `is-managed=false`. Pacemaker also calls a VM unmanaged
+    while its node is in maintenance."""
     return is_false(vm.own_managed)
 
 
 def _is_probed(cluster: Cluster, name: str, node: str, before: Collection[Call]) -> bool:
-    """Only VMs have their histories in the state. For another resource its failures must be
-    gone."""
+    """Return whether the resource has been probed anew on this node, and has no failure there. Only
+    VMs have their histories in the state; another resource just has to be idle."""
     if any((each.resource, each.node) == (name, node) for each in cluster.failures):
         return False
     vm = cluster.vm(name)
@@ -116,10 +121,12 @@ def _is_probed(cluster: Cluster, name: str, node: str, before: Collection[Call])
 
 
 def _is_banned(vm: VM, node: str) -> bool:
+    """Return whether the VM has a ban for this node."""
     return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
 
 
 def _prefers(vm: VM, node: str) -> bool:
+    """Return whether the VM has a preference for this node."""
     return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
 
 
@@ -148,7 +155,7 @@ _OF_A_RESOURCE: Mapping[str, Callable[[Resource], bool]] = {
 
 
 def members(cluster: Cluster, name: str) -> Iterator[Resource | VM]:
-    """Everything within this resource, at any depth."""
+    """Yield everything within this group or clone, at any depth."""
     yield from (vm for vm in cluster.vms if vm.group == name)
     for resource in cluster.resources:
         if resource.parent == name:
@@ -157,12 +164,12 @@ def members(cluster: Cluster, name: str) -> Iterator[Resource | VM]:
 
 
 def with_members(cluster: Cluster, name: str) -> set[str]:
-    """The ids of the resource and of everything within it."""
+    """Return the ids of the resource and of everything within it."""
     return {name, *(each.id for each in members(cluster, name))}
 
 
 def are_active(cluster: Cluster, resource: Resource) -> Iterator[bool]:
-    """Whether the resource is active on any node; for a group or clone, whether each member is."""
+    """Yield whether the resource is active on any node; for a group or clone, once per member."""
     for each in (resource, *members(cluster, resource.id)):
         if isinstance(each, VM):
             yield bool(each.nodes)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from backends.analysis.health.causes import is_halted
@@ -13,6 +14,7 @@ from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, Unknown
 from backends.model.overview import Fate, Row
+from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.operations.planning.completion import complete
 from backends.operations.planning.overview import fit_rows
@@ -39,7 +41,8 @@ from backends.operations.workflows.change.run import make_change
 
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
-    """Raises `Refused` if `change` is the reason why there is none."""
+    """Return the checked proposal for one change. Raises `Refused` if `change` is the reason why
+    there is none."""
     draft = await draft_change(context, change)
     if draft.plan.kind is ChangeKind.START and draft.refusal is None:
         draft = draft.with_leading_warnings(*await _warn_of_shortages(draft))
@@ -47,36 +50,32 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
 
 
 async def _warn_of_shortages(draft: Proposal[Change]) -> list[str]:
-    """Only warn, because scripts rely on the start of one VM needing no further option."""
+    """Return a warning if the start overfills a node's memory. It is no refusal, because scripts
+    rely on the start of one VM needing no further option."""
     backend = draft.context.backend
     starts = {each.resource: each.target for each in draft.work.actions if each.revives}
     rows = [Row(vm, Fate.STARTS, target=node) for vm, node in starts.items()]
     memory, _ = fit_rows(backend.cluster, rows, await read_sizes(backend, starts), ())
-    return [f"this start {short}"] if (short := describe_shortages(memory, "overfills")) else []
+    shortage = describe_shortages(memory, "overfills")
+    return [f"this start {shortage}"] if shortage else []
 
 
 async def draft_change(context: Context, change: Change | str) -> Proposal[Change]:
+    """Ask the scheduler about a change, and return its proposal before the common checks. Raises
+    `Refused` if `change` is the reason why there is none."""
     if isinstance(change, str):
         raise Refused(change, fix="nothing was changed")
     predicted = await predict_change(context.backend, change)
-    change, cluster, spec = predicted.change, context.backend.cluster, SPECS[change.kind]
+    change = predicted.change
+    cluster, spec = context.backend.cluster, SPECS[change.kind]
     commands = change.commands
     if change.pinned:
         commands = pin_restart(cluster, commands, change.pinned)
     hazard = spec.hazard.format(change.name)
-    warning = warning_of(cluster, change)
-    is_obvious = change.kind is ChangeKind.RESTART  # Nobody expects to undo a reboot.
-    is_final = spec.no_undo and not change.undo and not is_obvious
-    asked = change.vm if spec.stops_guest else None  # its stop needs no reason
-    told = [replace(a, reason=None) if a.resource == asked else a for a in predicted.actions]
-    effects = describe_actions(cluster, told)
-    if change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster):
-        waits = Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
-        effects = (waits, *effects) if told else (waits,)
     return Proposal(
         context=context,
         plan=change,
-        run=_run,
+        run=_run_change,
         goal=partial(list_unmet, change, predicted.actions),
         name=change.name or "cluster",
         title=spec.title.format(change.name),
@@ -89,11 +88,7 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
             version=cluster.version,
         ),
         briefing=Briefing(
-            effects=(
-                *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
-                *effects,
-                *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
-            ),
+            effects=tuple(_describe_effects(cluster, change, predicted.actions)),
             warnings=tuple(f"this replaces the constraint {each}" for each in change.replaces),
         ),
         stakes=Stakes(
@@ -107,16 +102,43 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
     )
 
 
-async def _run(proposal: Proposal[Change], run: Run) -> None:
+def _describe_effects(
+    cluster: Cluster, change: Change, actions: Sequence[Action]
+) -> Iterator[Remark]:
+    """Yield the lines of the plan: the warning, what Pacemaker does, and whether that is final."""
+    spec = SPECS[change.kind]
+    if warning := warning_of(cluster, change):
+        yield Remark(warning, Level.HARM if spec.hazard else Level.CAUTION)
+    lacks_quorum = change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster)
+    if lacks_quorum:
+        yield Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
+    if spec.stops_guest:
+        actions = drop_reasons(actions, [change.vm])
+    if actions or not lacks_quorum:
+        yield from describe_actions(cluster, actions)
+    is_obvious = change.kind is ChangeKind.RESTART  # Nobody expects to undo a reboot.
+    if spec.no_undo and not change.undo and not is_obvious:
+        yield Remark(f"This cannot be undone: {spec.no_undo}.")
+
+
+def drop_reasons(actions: Sequence[Action], requested: Collection[str]) -> tuple[Action, ...]:
+    """Return the actions, without a reason for those on the VMs that the operator has named."""
+    return tuple(replace(a, reason=None) if a.resource in requested else a for a in actions)
+
+
+async def _run_change(proposal: Proposal[Change], run: Run) -> None:
+    """Carry out a confirmed change, with any further holds that it needs by now."""
     change = await hold_new_bystanders(run.backend, proposal.plan)
     await make_change(run, change, confirmed=proposal.stakes.stopped)
 
 
 def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:
+    """Return the past action with the change that undoes it, or with why there is none."""
     kind = ChangeKind(intent.kind)
     opposite = SPECS[kind].opposite
     left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
-    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
+    has_expired = left_s is not None and left_s <= 0
+    if not intent.undo or opposite is None or has_expired:
         return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
     last, node = intent.undo[-1], intent.node or ""
     if is_reached(cluster, last.until, intent.vm, last.node or node):

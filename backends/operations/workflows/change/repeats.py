@@ -41,6 +41,7 @@ class AlreadySo(str):
 
     @classmethod
     def of(cls, request: Request, reason: str) -> AlreadySo:
+        """Return this reason, with the VM or node that the request is about."""
         already = cls(reason)
         if request.kind in (*_OF_NODES, ChangeKind.CONFIRM_FENCING):
             already.node = request.name
@@ -66,11 +67,14 @@ def is_already_so(request: Request) -> bool:
     if kind in _LIFTED:
         constraints = (*request.vm.constraints, *request.vm.group_constraints)
         nodes = [each.node for each in constraints if each.kind is _LIFTED[kind]]
-        return request.node not in nodes if request.node else not nodes
+        if request.node:
+            return request.node not in nodes
+        return not nodes
     return False
 
 
 def _has_state(request: Request, goal: Outcome) -> bool:
+    """Return whether the resource is beyond doubt in the state that the request asks for."""
     cluster, name = request.cluster, request.name
     vm = cluster.vm(name)
     if vm is not None and vm.found_on and goal in (Outcome.RUNNING, Outcome.STOPPED):
@@ -82,6 +86,7 @@ def _has_state(request: Request, goal: Outcome) -> bool:
 
 
 def _has_constraint(request: Request, kind: ConstraintKind, goal: Outcome) -> bool:
+    """Return whether the VM has the requested ban or preference, and runs where that wants it."""
     node = request.node or request.vm.node or ""
     is_placed = is_reached(request.cluster, goal, request.name, node)
     return is_placed and lasts_as_asked(request, kind, node)

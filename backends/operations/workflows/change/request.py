@@ -12,17 +12,20 @@ from backends.model.errors import Unknown
 
 
 class Request(Struct, frozen=True):
+    """A change that the operator asks for, with the cluster state to plan it on."""
+
     cluster: Cluster
     kind: ChangeKind
     name: str = ""
-    """Of a VM, another resource or a node; empty for the cluster."""
+    """The VM, other resource or node to change; empty for the cluster."""
     node: str | None = None
-    """Of a ban or a preference, like `lifetime_s`."""
+    """The node of a ban or a preference."""
     lifetime_s: int | None = None
+    """How long a ban or a preference lasts; `None`: until it is lifted."""
 
     @property
     def vm(self) -> VM:
-        """Raises `Unknown`."""
+        """Return the VM to change. Raises `Unknown`."""
         vm = self.cluster.vm(self.name)
         if vm is None:
             names = ", ".join(sorted(vm.id for vm in self.cluster.vms)[:20]) or "none"
@@ -30,7 +33,7 @@ class Request(Struct, frozen=True):
         return vm
 
     def require_node(self, name: str) -> Node:
-        """Raises `Unknown`."""
+        """Return the node of this name. Raises `Unknown`."""
         node = self.cluster.node(name)
         if node is None:
             names = ", ".join(node.name for node in self.cluster.nodes)
@@ -38,6 +41,7 @@ class Request(Struct, frozen=True):
         return node
 
     def change_vm(self, *steps: Step, undo: Step | None = None) -> Change:
+        """Return the requested change of the VM, made of these steps."""
         return Change(self.kind, steps, (undo,) if undo else (), self.name, self.vm.node or "")
 
 

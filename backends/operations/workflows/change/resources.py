@@ -26,8 +26,9 @@ ROLE = "target-role"
 
 
 def start_or_stop(request: Request) -> Change | str:
-    resource = _outermost(request)
-    change = _start_or_stop(request.cluster, request.kind, resource)
+    """Plan to start, stop or restart a resource with its members, or return why not."""
+    resource = _find_resource_or_clone(request)
+    change = _plan_target_role(request.cluster, request.kind, resource)
     inside = members(request.cluster, resource.id)
     roles = {each.id: each.own_target_role for each in inside if each.own_target_role is not None}
     starts_all = request.kind is ChangeKind.START and all(map(is_stopped_role, roles.values()))
@@ -53,26 +54,30 @@ def _overrides(role: str, kind: ChangeKind) -> bool:
 
 
 def switch_maintenance(request: Request) -> Change | str:
-    resource = _outermost(request)
+    """Plan to begin or end the maintenance mode of a resource, or return why not."""
+    resource = _find_resource_or_clone(request)
     inside = members(request.cluster, resource.id)
     own = {each.id: each.own_maintenance for each in inside if each.own_maintenance}
     begins = request.kind is ChangeKind.MAINTENANCE
     opposed = [name for name, value in own.items() if begins and is_false(value)]
-    change = _maintenance(request.kind, resource)
+    change = _plan_maintenance(request.kind, resource)
     return _sparing_members(change, resource, resource_commands.MAINTENANCE, own, opposed)
 
 
 def switch_management(request: Request) -> Change | str:
-    resource = _outermost(request)
+    """Plan to manage or unmanage a resource, or return why not."""
+    resource = _find_resource_or_clone(request)
     inside = members(request.cluster, resource.id)
     own = {each.id: each.own_managed for each in inside if each.own_managed}
     begins = request.kind is ChangeKind.UNMANAGE
     opposed = [name for name, value in own.items() if begins and not is_false(value)]
-    return _sparing_members(_management(request.kind, resource), resource, MANAGED, own, opposed)
+    return _sparing_members(
+        _plan_management(request.kind, resource), resource, MANAGED, own, opposed
+    )
 
 
-def _outermost(request: Request) -> Resource:
-    """The resource, or its clone: crm_resource would change that one, too."""
+def _find_resource_or_clone(request: Request) -> Resource:
+    """Return the requested resource, or its clone, which crm_resource would change too."""
     resource = request.cluster.resource(request.name)
     assert resource is not None
     parent = request.cluster.resource(resource.parent or "")
@@ -101,11 +106,12 @@ def _sparing_members(
 
 
 def _as_patches(steps: Iterable[Step]) -> tuple[Step, ...]:
-    """Avoid crm_resource, which would write to the members."""
+    """Turn these steps into CIB patches, because crm_resource would write to the members."""
     return tuple(replace(step, command=edit_marks.permanent(step.command)) for step in steps)
 
 
-def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Change | str:
+def _plan_target_role(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Change | str:
+    """Plan the change of a resource's own `target-role`, without regard to its members."""
     name, before = resource.id, resource.own_target_role
     if resource.maintenance or not resource.managed:
         return f"Pacemaker neither starts nor stops {name}: it is unmanaged, or in maintenance mode"
@@ -124,7 +130,8 @@ def _start_or_stop(cluster: Cluster, kind: ChangeKind, resource: Resource) -> Ch
     return Change(kind, (stop,), (again,), name)
 
 
-def _maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
+def _plan_maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
+    """Plan the change of a resource's own `maintenance`, without regard to its members."""
     name, before = resource.id, resource.own_maintenance
     restore = resource_commands.restore_meta(name, resource_commands.MAINTENANCE, before)
     if kind is ChangeKind.MAINTENANCE:
@@ -140,7 +147,8 @@ def _maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
     return Change(kind, (end,), (Step(restore, Outcome.IN_MAINTENANCE),), name)
 
 
-def _management(kind: ChangeKind, resource: Resource) -> Change | str:
+def _plan_management(kind: ChangeKind, resource: Resource) -> Change | str:
+    """Plan the change of a resource's own `is-managed`, without regard to its members."""
     name, before = resource.id, resource.own_managed
     restore = resource_commands.restore_meta(name, MANAGED, before)
     if kind is ChangeKind.UNMANAGE:

@@ -21,8 +21,9 @@ TRYING_TO_RUN = frozenset({VMState.STARTING, VMState.FAILED, VMState.STOPPED})
 
 
 def start(request: Request) -> Change | str:
-    """Remove the role that keeps it stopped. If its group is stopped, it gets a role of its own;
-    if both are, and the group has no other VM, the group is started."""
+    """Plan to start a VM, or return why not. Remove the role that keeps it stopped. If its group is
+    stopped, it gets a role of its own; if both are, and the group has no other VM, the group is
+    started."""
     vm, cluster = request.vm, request.cluster
     if vm.state is not VMState.STOPPED:
         return f"{vm.id} {state_text(vm)}"
@@ -54,12 +55,14 @@ def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
 
 
 def stop(request: Request) -> Change | str:
+    """Plan to shut a VM down until somebody starts it, or return why not."""
     vm = request.vm
     reason = _why_not_stoppable(request, _UP if is_meant_to_stop(vm) else _UP | TRYING_TO_RUN)
     return reason or request.change_vm(stop_step(vm), undo=start_step(vm))
 
 
 def restart(request: Request) -> Change | str:
+    """Plan a temporary stop of a VM and then its start, or return why not."""
     vm = request.vm
     stop, start = stop_step(vm), start_step(vm)
     return _why_not_stoppable(request) or request.change_vm(
@@ -69,8 +72,8 @@ def restart(request: Request) -> Change | str:
 
 
 def power_off(request: Request) -> Change | str:
-    """Pacemaker begins to stop it first. Otherwise it would take the guest for failed, and start it
-    again."""
+    """Plan to cut a VM's power, or return why not. Pacemaker begins to stop it first. Otherwise it
+    would take the guest for failed, and start it again."""
     vm = request.vm
     begin = Step(stop_step(vm).command, Outcome.STOPPING)
     cut = Step(guest_commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
@@ -82,6 +85,7 @@ def power_off(request: Request) -> Change | str:
 
 
 def begin_maintenance(request: Request) -> Change | str:
+    """Plan to put a VM into maintenance mode, or return why not."""
     vm = request.vm
     if ids := ", ".join(vm.settings.maintenance_in_the_way):
         return f"its maintenance attribute is set in several places or under a rule: {ids}"
@@ -95,6 +99,7 @@ def begin_maintenance(request: Request) -> Change | str:
 
 
 def end_maintenance(request: Request) -> Change | str:
+    """Plan to take a VM out of maintenance mode, or return why not."""
     vm = request.vm
     if not vm.maintenance:
         return f"{vm.id} is not in maintenance mode"
@@ -106,6 +111,7 @@ def end_maintenance(request: Request) -> Change | str:
 
 
 def unmanage(request: Request) -> Change | str:
+    """Plan to set `is-managed=false` on a VM, or return why not."""
     vm = request.vm
     if not vm.managed:
         return f"{vm.id} is already unmanaged"
@@ -115,6 +121,7 @@ def unmanage(request: Request) -> Change | str:
 
 
 def manage(request: Request) -> Change | str:
+    """Plan to remove a VM's own `is-managed`, or return why not."""
     vm = request.vm
     if vm.managed:
         return f"{vm.id} is already managed"
@@ -127,15 +134,17 @@ def manage(request: Request) -> Change | str:
 
 
 def stop_step(vm: VM) -> Step:
+    """Return the step that sets `target-role=Stopped`."""
     return Step(resource_commands.set_meta(vm.id, ROLE, "Stopped"), Outcome.STOPPED)
 
 
 def start_step(vm: VM) -> Step:
-    """Takes `stop_step` back."""
+    """Return the step that restores the VM's present `target-role` after `stop_step`."""
     return Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.RUNNING)
 
 
 def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> str | None:
+    """Return why Pacemaker cannot stop the VM now. `states`: those in which it may be stopped."""
     vm = request.vm
     if (down := why_no_libvirt(request.cluster, vm.node)) is not None:
         return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
@@ -145,7 +154,7 @@ def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> st
 
 
 def why_unmanaged(vm: VM) -> str | None:
-    """Why Pacemaker would neither start nor stop it."""
+    """Return why Pacemaker would neither start nor stop this VM, if that is so."""
     if vm.orphan:
         return f"{vm.id} is no longer in the configuration"
     if vm.maintenance:

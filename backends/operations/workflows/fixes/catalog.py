@@ -16,6 +16,8 @@ from backends.model.plan import Action, Command
 
 
 class When(StrEnum):
+    """When a fix is applied. The journal has these words."""
+
     NOW = "now"
     AT_NEXT_STOP = "at its next stop"
 
@@ -31,29 +33,32 @@ class VmFix(Struct, frozen=True):
 
     @property
     def when(self) -> When:
-        """Return the time to propose."""
+        """Return when to apply it by default: now, unless it would restart the VM."""
         return When.AT_NEXT_STOP if self.restarts else When.NOW
 
 
 def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
     """Return the fixes that vmferry can apply itself, for all VMs or for one, in the order of the
     report."""
+    # By VM, and by whether they restart it: the commands, each with the check that asks for it.
     found: dict[str, dict[bool, dict[Command, str]]] = {}
     for finding in report.findings:
-        if finding.vm is not None and vm in (None, finding.vm):
-            for fix in report.fixes(finding):
-                if fix.command is not None:
-                    of_vm = found.setdefault(finding.vm, {False: {}, True: {}})
-                    of_vm[fix.restarts].setdefault(fix.command, finding.check)
-    return tuple(
-        VmFix(name, _in_order(told), restarts, tuple(dict.fromkeys(told.values())))
-        for name, of_vm in found.items()
-        for restarts, told in of_vm.items()
-        if told
-    )
+        if finding.vm is None or vm not in (None, finding.vm):
+            continue
+        for fix in report.fixes(finding):
+            if fix.command is not None:
+                of_vm = found.setdefault(finding.vm, {False: {}, True: {}})
+                of_vm[fix.restarts].setdefault(fix.command, finding.check)
+    fixes = []
+    for name, of_vm in found.items():
+        for restarts, check_by_command in of_vm.items():
+            if check_by_command:
+                checks = tuple(dict.fromkeys(check_by_command.values()))
+                fixes.append(VmFix(name, _sort_commands(check_by_command), restarts, checks))
+    return tuple(fixes)
 
 
-def _in_order(commands: Collection[Command]) -> tuple[Command, ...]:
+def _sort_commands(commands: Collection[Command]) -> tuple[Command, ...]:
     """Sort the removal of constraints last, because it may move the VM. The other changes may allow
     live migration by then."""
     return tuple(sorted(commands, key=lambda command: command.meaning.verb is Verb.CLEAR))
@@ -90,10 +95,11 @@ def warn_of_pcs(commands: Sequence[Command]) -> tuple[str, ...]:
 
 def in_short(commands: Sequence[Command]) -> str:
     """Return the commands in a few words each, such as `force_stop=true on vm1`."""
-    return ", ".join(map(_in_short, commands))
+    return ", ".join(map(_summarize_command, commands))
 
 
-def _in_short(command: Command) -> str:
+def _summarize_command(command: Command) -> str:
+    """Return one command in a few words."""
     match command.meaning:
         case Meaning(Verb.SET_META | Verb.SET_PARAMETER, [vm], settings=[(name, str(value))]):
             return f"{name}={value} on {vm}"

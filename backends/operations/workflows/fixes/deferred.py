@@ -46,6 +46,7 @@ def waiting(journal: Journal, cluster: Cluster) -> tuple[DeferredFix, ...]:
 
 
 def waits(intent: Intent) -> TypeGuard[FixIntent]:
+    """Return whether this journal entry is a fix that waits for its VM's next stop."""
     return isinstance(intent, FixIntent) and intent.when == When.AT_NEXT_STOP
 
 
@@ -69,27 +70,32 @@ async def due_fixes(backend: Backend, journal: Journal) -> AsyncGenerator[Journa
     """Yield the journal entry of each waiting fix, locked, as soon as its VM is stopped for good;
     `resume` finishes it. One that fails is yielded again at the VM's next stop. Ends with the
     connection."""
-    given: set[Path] = set()
+    yielded: set[Path] = set()
     with suppress(WorkflowFailed):
         async with aclosing(ticking(backend)) as states:
             async for cluster in states:
-                due = list(_due(journal, cluster))
-                given &= {each.path for each in due}
+                due = list(_list_due(journal, cluster))
+                yielded &= {each.path for each in due}
                 for each in due:
-                    if each.path not in given and await _rests(backend, each.vm):
-                        entry = journal.lock(each.path)
-                        if entry is not None:
-                            given.add(each.path)
-                            yield entry
+                    if each.path in yielded or not await _is_known_to_stay_stopped(
+                        backend, each.vm
+                    ):
+                        continue
+                    entry = journal.lock(each.path)
+                    if entry is not None:
+                        yielded.add(each.path)
+                        yield entry
 
 
-def _due(journal: Journal, cluster: Cluster) -> Iterator[DeferredFix]:
+def _list_due(journal: Journal, cluster: Cluster) -> Iterator[DeferredFix]:
+    """Yield the waiting fixes whose VMs are stopped everywhere."""
     stopped = {vm.id for vm in cluster.vms if not vm.nodes and is_fully_stopped(cluster, vm)}
     if stopped:  # otherwise the journal need not be read
         yield from (each for each in waiting(journal, cluster) if each.vm in stopped)
 
 
-async def _rests(backend: Backend, vm: str) -> bool:
+async def _is_known_to_stay_stopped(backend: Backend, vm: str) -> bool:
+    """Return whether the scheduler answers, and would leave this VM stopped."""
     try:
         return await is_permanently_stopped(backend, vm)
     except VmferryError:

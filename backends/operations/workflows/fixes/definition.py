@@ -33,6 +33,8 @@ from backends.pacemaker.secrets import redact_xml
 
 
 class DefinitionUpdate(Struct, frozen=True):
+    """The planned update of a VM's config files and of libvirt's definition."""
+
     path: str = ""
     commands: tuple[Command, ...] = ()
     diff: tuple[str, ...] = ()
@@ -43,6 +45,7 @@ class DefinitionUpdate(Struct, frozen=True):
     kept: tuple[str, ...] = ()
     """What the file lacks, but does not get: it is an edit, or may be one."""
     as_running: bool = False
+    """Whether it also copies what may have been edited out of the file."""
 
 
 async def plan_update(
@@ -52,57 +55,83 @@ async def plan_update(
 
     `as_running`: also copy what may have been edited out of the file.
     """
-    cluster, home, name = backend.cluster, vm.node, vm.domain or vm.id
-    nodes = (n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST)
+    cluster, home = backend.cluster, vm.node
+    name = vm.domain or vm.id
+    nodes = [n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST]
+    if home is None or home not in nodes:
+        raise Refused(f"{vm.id} is not running")
     of_each_node = (file_probe(path), history_probe(path), log_probe(name))
     probes: dict[str, tuple[Probe, ...]] = dict.fromkeys(nodes, of_each_node)
-    if home is None or home not in probes:
-        raise Refused(f"{vm.id} is not running")
-    answers = await backend.examine({**probes, home: (*probes[home], *dump_probes(name))})
-    inactive, live = (require_output(answers[home], name, each) for each in (INACTIVE, LIVE))
-    if (guest := parse_domain(live)) is None:
-        raise Refused(f"libvirt on {home} did not describe {name}")
-    if any(each.mirror for each in guest.drives):
-        raise Refused(f"a block job is about to change the disks of {name}")
+    probes[home] = (*of_each_node, *dump_probes(name))
+    answers = await backend.examine(probes)
+    inactive = require_output(answers[home], name, INACTIVE)
+    live = require_output(answers[home], name, LIVE)
+    guest = _require_steady_guest(live, name, home)
 
     evidence = read_evidence(answers, name, path, home)
     files = {}
     # The guest's node comes last, so that every stop names the loss until all files are written.
-    for node in sorted(probes, key=lambda each: each == home):
-        if (xml := read_file(answers[node], name)) is not None:
-            kept = {} if as_running else _find_kept(guest, xml, evidence[node])
-            new = update_definition(xml, live, kept)
-            files[node] = _File(xml, new, kept, evidence[node].is_untouched)
+    for node in sorted(nodes, key=lambda each: each == home):
+        xml = read_file(answers[node], name)
+        if xml is None:
+            continue
+        kept = {} if as_running else _find_kept(guest, xml, evidence[node])
+        new = update_definition(xml, live, kept)
+        files[node] = _File(xml, new, kept, evidence[node].is_untouched)
     if home not in files:
         raise Refused(f"{path} is missing on {home}")
 
     outdated = _find_outdated(files, guest, home, path)
-    steps = [
-        definition_commands.replace_definition(
-            path, old, new, node, gains_secrets=_gains_secrets(old, new)
-        )
-        for node, (old, new) in outdated.items()
-    ]
-    diff: list[str] = []
-    for change in dict.fromkeys(outdated.values()):
-        same = sorted(node for node, its in outdated.items() if its == change)
-        diff += _diff(*change, f"{path} on {all_of(same)}")
+    steps = _list_replacements(outdated, path)
+    diff = _diff_files(outdated, path)
     # For a transient domain, both dumps describe the guest. In libvirt's own folder, a define would
     # rewrite the file once more, and only on this node.
     defined = _update_inactive(guest, inactive, files[home].kept)
     if defined != inactive and posixpath.dirname(path) != definition_commands.LIBVIRT_FOLDER:
         steps.insert(0, definition_commands.define_xml(name, home, defined))
         diff += _diff(inactive, defined, f"libvirt's definition on {home}")
-    remarks = dict(_describe_kept(files, vm, path))
+    grave, harmless = _describe_kept(files, vm, path)
     return DefinitionUpdate(
         path,
         tuple(steps),
         tuple(diff),
-        warnings=tuple(_warn(cluster, vm, guest, path)) if outdated else (),
-        obstacle="; ".join(text for text, is_grave in remarks.items() if is_grave) or None,
-        kept=tuple(text for text, is_grave in remarks.items() if not is_grave),
+        warnings=tuple(_warn_of_later_drift(cluster, vm, guest, path)) if outdated else (),
+        obstacle="; ".join(grave) or None,
+        kept=tuple(harmless),
         as_running=as_running,
     )
+
+
+def _require_steady_guest(live_xml: str, name: str, node: str) -> Domain:
+    """Parse the running guest. Raises `Refused` if that fails, or its disks are about to change."""
+    guest = parse_domain(live_xml)
+    if guest is None:
+        raise Refused(f"libvirt on {node} did not describe {name}")
+    if any(each.mirror for each in guest.drives):
+        raise Refused(f"a block job is about to change the disks of {name}")
+    return guest
+
+
+def _list_replacements(outdated: Mapping[str, tuple[str, str]], path: str) -> list[Command]:
+    """Return the commands that replace the old content of the file by the new, node by node."""
+    steps = []
+    for node, (old, new) in outdated.items():
+        gains_secrets = _gains_secrets(old, new)
+        steps.append(
+            definition_commands.replace_definition(
+                path, old, new, node, gains_secrets=gains_secrets
+            )
+        )
+    return steps
+
+
+def _diff_files(outdated: Mapping[str, tuple[str, str]], path: str) -> list[str]:
+    """Return the lines of one diff for each set of nodes whose files change alike."""
+    lines: list[str] = []
+    for old, new in dict.fromkeys(outdated.values()):
+        nodes = sorted(node for node in outdated if outdated[node] == (old, new))
+        lines += _diff(old, new, f"{path} on {all_of(nodes)}")
+    return lines
 
 
 class _File(Struct, frozen=True):
@@ -121,19 +150,21 @@ def _find_kept(guest: Domain, xml: str, evidence: Evidence) -> dict[Difference, 
     return {each: side for each, side in origins.items() if each.lost and side is not Origin.GUEST}
 
 
-def _describe_kept(files: Mapping[str, _File], vm: VM, path: str) -> Iterator[tuple[str, bool]]:
-    """Yield a remark on each difference that stays, and whether it may still cost data."""
+def _describe_kept(files: Mapping[str, _File], vm: VM, path: str) -> tuple[list[str], list[str]]:
+    """Describe the differences that stay: first those that may cost data, then the others."""
     advice = f"If it is not, run `vmferry fix {vm.id} --as-running`"
+    may_cost_data = {}
     for file in files.values():
-        for each, origin in file.kept.items():
-            seen = each.describe(path)
+        for difference, origin in file.kept.items():
+            seen = difference.describe(path)
             if origin is Origin.FILE:
-                yield f"{seen}. That is an edit of the file, and stays", False
+                may_cost_data[f"{seen}. That is an edit of the file, and stays"] = False
             else:
-                yield (
-                    f"{seen}. That may be an edit of the file, and stays. {advice}",
-                    each.has_state,
-                )
+                text = f"{seen}. That may be an edit of the file, and stays. {advice}"
+                may_cost_data[text] = difference.has_state
+    grave = [text for text in may_cost_data if may_cost_data[text]]
+    harmless = [text for text in may_cost_data if not may_cost_data[text]]
+    return grave, harmless
 
 
 def _update_inactive(guest: Domain, xml: str, kept: Collection[Difference]) -> str:
@@ -163,15 +194,18 @@ def _find_outdated(
 
 
 def _gains_secrets(old: str, new: str) -> bool:
+    """Return whether the update puts the first password into a definition."""
     return redact_xml(old) == old and redact_xml(new) != new
 
 
 def _diff(old: str, new: str, title: str) -> Iterator[str]:
+    """Return the lines of a unified diff of two definitions, without their secrets."""
     before, after = (redact_xml(each).strip().splitlines() for each in (old, new))
     return unified_diff(before, after, title, "updated", n=1, lineterm="")
 
 
-def _warn(cluster: Cluster, vm: VM, guest: Domain, path: str) -> Iterator[str]:
+def _warn_of_later_drift(cluster: Cluster, vm: VM, guest: Domain, path: str) -> Iterator[str]:
+    """Yield the reasons for which the update may have to be repeated."""
     for node in cluster.nodes:
         if node.state in LOST and node.kind is not NodeKind.GUEST:
             yield f"{node.name} is offline: unless it shares {path}, fix {vm.id} again later"

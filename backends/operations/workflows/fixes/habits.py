@@ -31,6 +31,7 @@ def list_peers(cluster: Cluster, configuration: CibResources, vm: str = "") -> l
 
 
 def commonest(values: Iterable[T]) -> T | None:
+    """Return the most frequent value, or `None` if there are none."""
     return next((value for value, _ in Counter(values).most_common(1)), None)
 
 
@@ -41,6 +42,7 @@ def majority(values: Sequence[T]) -> T | None:
 
 
 def usual_timeout(peers: Iterable[Resource], operation: str) -> str:
+    """Return the commonest timeout of this operation, or else what the agent advises."""
     timeouts = (each.operations.get(operation, {}).get("timeout") for each in peers)
     return commonest(filter(None, timeouts)) or TIMEOUTS[operation]
 

@@ -56,18 +56,23 @@ NEEDS_NO_FIX = "lacks no setting"
 
 
 class Fit(Struct, frozen=True):
+    """The plan to set one VM up for live migration, and to update its definitions."""
+
     intent: FitIntent
     obstacle: str | None = None
     """Why the VM cannot migrate live even afterwards."""
     remaining: tuple[Remark, ...] = ()
+    """What the operator has to fix by hand."""
     update: DefinitionUpdate = DefinitionUpdate()
 
     @property
     def has_obstacle(self) -> bool:
+        """Return whether something remains that prevents a live migration, or the update."""
         return bool(self.obstacle or self.update.obstacle)
 
     @property
     def is_needless(self) -> bool:
+        """Return whether the VM is in order, so that there is nothing to change."""
         return not (self.intent.edits or self.update.commands or self.has_obstacle)
 
 
@@ -78,7 +83,7 @@ async def propose_fit(context: Context, name: str, *, as_running: bool = False) 
 
 
 async def propose_fits(context: Context, vms: Sequence[str], *, as_running: bool = False) -> Series:
-    """Propose the same for several VMs."""
+    """Propose the settings that let several VMs migrate live, for one VM after the other."""
     draft_one = partial(_draft_part, as_running=as_running)
     return await complete(await draft_series(context, vms, draft_one, "Fix {0}", "fixing {0}"))
 
@@ -96,6 +101,7 @@ async def _draft_part(context: Context, name: str, *, as_running: bool) -> Propo
 
 
 async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -> Proposal[Fit]:
+    """Examine a VM, and draft the changes of its settings and definitions that it needs."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.operations.workflows.fixes.shortcomings import plan_fitting
 
@@ -113,7 +119,9 @@ async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -
     title = f"Make {name} fit to migrate"
     if update.commands and not edits:
         title = f"Update the definition of {name}"
-    draft = await _draft(context, Fit(intent, obstacle, remaining, update), title, "Apply")
+    draft = await _draft_from_plan(
+        context, Fit(intent, obstacle, remaining, update), title, "Apply"
+    )
     unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
     return replace(
         draft,
@@ -134,6 +142,7 @@ async def _plan_update(
         return DefinitionUpdate()
 
     def give_up(why: str) -> DefinitionUpdate:
+        """Return an empty update, with this reason as its obstacle."""
         seen = drift[0] if drift else f"{path} may be outdated"
         return DefinitionUpdate(obstacle=f"{seen}; vmferry cannot update it: {why}")
 
@@ -170,6 +179,7 @@ def _require_no_restart(vm: VM, intent: FitIntent) -> None:
 
 
 def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
+    """Return what the journal keeps of these edits: the settings before and after, and the undo."""
     changed = edited(cib, edits)
     return FitIntent(
         vm=vm.id,
@@ -196,7 +206,9 @@ async def _ask_scheduler(
     return obstacle
 
 
-async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposal[Fit]:
+async def _draft_from_plan(context: Context, plan: Fit, title: str, label: str) -> Proposal[Fit]:
+    """Ask the scheduler about a fix or its undo, and draft it. It is refused if a guest would
+    stop."""
     cluster, intent = context.backend.cluster, plan.intent
     _require_no_restart(require_vm(cluster, intent.vm), intent)
     actions = await predict_side_effects(context.backend, intent.edits)
@@ -206,11 +218,11 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
     return Proposal(
         context=context,
         plan=plan,
-        run=_run,
+        run=_run_fit,
         name=intent.vm,
         title=title,
         label=label,
-        doing=_describe(intent),
+        doing=_describe_fit(intent),
         work=Work(
             commands=(*with_history_cleared(intent.edits, cluster, actions), *plan.update.commands),
             actions=actions,
@@ -231,6 +243,7 @@ def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
 
 
 def _describe_plan(plan: Fit) -> Iterator[Remark]:
+    """Yield the lines of the plan: the changes, the diff, and what remains to be done."""
     yield from (Remark(each.purpose) for each in (*plan.intent.edits, *plan.update.commands))
     yield from map(Remark, plan.update.diff)
     if plan.update.obstacle and (plan.intent.edits or plan.update.commands):
@@ -240,10 +253,12 @@ def _describe_plan(plan: Fit) -> Iterator[Remark]:
     yield from plan.remaining
 
 
-async def _run(proposal: Proposal[Fit], run: Run) -> None:
+async def _run_fit(proposal: Proposal[Fit], run: Run) -> None:
+    """Write the confirmed settings, and then update the VM's definitions."""
     intent, obstacle, update = proposal.plan.intent, proposal.plan.obstacle, proposal.plan.update
 
     async def require_unchanged() -> None:
+        """Raise `Refused` if the VM is busy, would be restarted, or has other settings by now."""
         _require_no_restart(_require_at_rest(run.cluster, intent.vm), intent)
         if not await _has_settings(run.backend, intent.vm, intent.before, intent.after):
             what = f"the settings of {intent.vm} have changed since the plan"
@@ -260,14 +275,23 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
         if update.commands:
             await _update_definitions(part, intent, update)
         part.entry.close("written")
-        text = "has its earlier settings" if intent.undoes else "is set up for live migration"
-        if update.commands:
-            updated = "has a definition that is up to date"
-            if update.kept or update.obstacle:
-                updated += ", except for what may be an edit"
-            text = f"{text}, and {updated}" if intent.edits else updated
-        text = f"is changed, but cannot migrate live yet: {obstacle}" if obstacle else text
-        part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
+        part.say(Stage.DONE, _describe_result(proposal.plan), partial=bool(obstacle))
+
+
+def _describe_result(plan: Fit) -> str:
+    """Return the last line of a fix whose commands have all been sent."""
+    intent, update = plan.intent, plan.update
+    if plan.obstacle:
+        return f"{intent.vm} is changed, but cannot migrate live yet: {plan.obstacle}"
+    changed = "has its earlier settings" if intent.undoes else "is set up for live migration"
+    if not update.commands:
+        return f"{intent.vm} {changed}"
+    updated = "has a definition that is up to date"
+    if update.kept or update.obstacle:
+        updated += ", except for what may be an edit"
+    if intent.edits:
+        return f"{intent.vm} {changed}, and {updated}"
+    return f"{intent.vm} {updated}"
 
 
 async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpdate) -> None:
@@ -286,12 +310,14 @@ async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpd
 
 
 async def _has_settings(backend: Backend, vm: str, *any_of: tuple[str, ...]) -> bool:
+    """Return whether the VM's settings in the CIB equal one of these lists."""
     settings = await run_in_thread(list_settings, await backend.configuration(), vm)
     return any(are_same(settings, each) for each in any_of)
 
 
-async def _finish(run: Run, intent: FitIntent) -> None:
-    """Close the entry without sending anything: what the doctor saw may be long ago."""
+async def _finish_fit(run: Run, intent: FitIntent) -> None:
+    """Report how far an interrupted fix has come, and close its entry. Nothing is sent, because the
+    doctor's findings may be old."""
     is_unchanged = await _has_settings(run.backend, intent.vm, intent.before)
     if intent.definition is not None and not (intent.edits and is_unchanged):
         run.entry.close("interrupted")
@@ -305,13 +331,15 @@ async def _finish(run: Run, intent: FitIntent) -> None:
         run.say(Stage.DONE, f"the settings of {intent.vm} have changed: nothing is left to do")
 
 
-def _undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
+def _plan_undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
+    """Offer to restore the earlier settings. An update of a definition cannot be undone."""
     if not intent.edits:
         return replace(past, why_not="the earlier definition lacks a part of the running guest")
     return replace(past, propose=partial(_propose_undo, intent), edits=intent.undo)
 
 
 async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
+    """Propose to restore the settings from before a fix. Raises `Refused` if they have changed."""
     cluster = context.backend.cluster
     if not await _has_settings(context.backend, done.vm, done.after):
         raise Refused(
@@ -326,11 +354,14 @@ async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
         after=done.before,
         undoes=done.at,
     )
-    return await complete(await _draft(context, Fit(intent), f"Undo the fix of {done.vm}", "Undo"))
+    return await complete(
+        await _draft_from_plan(context, Fit(intent), f"Undo the fix of {done.vm}", "Undo")
+    )
 
 
-def _describe(intent: FitIntent) -> str:
+def _describe_fit(intent: FitIntent) -> str:
+    """Say what this journal entry does, as in "fixing web1"."""
     return f"undoing the fix of {intent.vm}" if intent.undoes else f"fixing {intent.vm}"
 
 
-FIT = OperationSpec(FitIntent, _describe, _finish, undo=_undo)
+FIT = OperationSpec(FitIntent, _describe_fit, _finish_fit, undo=_plan_undo)

@@ -7,7 +7,9 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from backends.journal.intents import FixIntent
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.side_effects import predict_side_effects
@@ -43,6 +45,8 @@ _LATER = (
 
 
 class Fixes(Struct, frozen=True):
+    """The fixes to apply, and when."""
+
     fixes: tuple[VmFix, ...]
     when: When = When.NOW
 
@@ -65,7 +69,7 @@ async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fi
     draft = Proposal(
         context=context,
         plan=Fixes(tuple(fixes)),
-        run=_run,
+        run=_run_fixes,
         name=fixes[0].vm,
         title=f"Fix {vms}",
         label="Apply",
@@ -73,42 +77,50 @@ async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fi
         work=Work(commands=commands, version=cluster.version),
         briefing=Briefing(effects=tuple(map(Remark, changes)), warnings=warn_of_pcs(commands)),
     )
-    stopped = tuple(vm for each in fixes for vm in guests_stopped(cluster, each, actions))
-    effects = (
-        *draft.briefing.effects,
-        *(describe_actions(cluster, actions) if actions or not stopped else ()),
-    )
-    at_once = await complete(
-        replace(
-            draft,
-            work=replace(draft.work, actions=actions),
-            briefing=replace(draft.briefing, effects=effects),
-            stakes=replace(draft.stakes, stopped=stopped),
-        )
-    )
+    at_once = await complete(_draft_for_now(draft, cluster, actions))
     if not at_once.stakes.stopped:
         return at_once
-    later = await complete(_defer(draft, at_once.stakes.stopped))
+    later = await complete(_draft_for_next_stop(draft, at_once.stakes.stopped))
     return later if len(fixes) > 1 else replace(at_once, label="Now, with a reboot", fallback=later)
 
 
-def _defer(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
+def _draft_for_now(
+    draft: Proposal[Fixes], cluster: Cluster, actions: tuple[Action, ...]
+) -> Proposal[Fixes]:
+    """Return the draft with what happens if its fixes are applied at once."""
+    stopped: list[str] = []
+    for fix in draft.plan.fixes:
+        stopped += guests_stopped(cluster, fix, actions)
+    briefing = draft.briefing
+    # Do not say that nothing happens if a fix is known to restart its VM.
+    if actions or not stopped:
+        briefing = briefing.plus(effects=describe_actions(cluster, actions))
+    return replace(
+        draft,
+        work=replace(draft.work, actions=actions),
+        briefing=briefing,
+        stakes=replace(draft.stakes, stopped=tuple(stopped)),
+    )
+
+
+def _draft_for_next_stop(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
+    """Return the draft for fixes that wait, because they would stop these guests now."""
     several = len(draft.plan.fixes) > 1
+    effects = [
+        Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
+        Remark(_LATER),
+    ]
+    if several:
+        effects.append(Remark("To apply a fix now, with a restart, select only its VM."))
     return replace(
         draft,
         plan=replace(draft.plan, when=When.AT_NEXT_STOP),
         label="At their next stops" if several else "At its next stop",
-        briefing=draft.briefing.plus(
-            effects=[
-                Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
-                Remark(_LATER),
-                *[Remark("To apply a fix now, with a restart, select only its VM.")] * several,
-            ]
-        ),
+        briefing=draft.briefing.plus(effects=effects),
     )
 
 
-async def _run(proposal: Proposal[Fixes], run: Run) -> None:
+async def _run_fixes(proposal: Proposal[Fixes], run: Run) -> None:
     """Apply the fixes in order, and stop at the first failure."""
     fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stakes.stopped)
     shown = proposal.work.actions if len(fixes) == 1 else None
@@ -119,9 +131,10 @@ async def _run(proposal: Proposal[Fixes], run: Run) -> None:
         run.say(Stage.DONE, f"{len(fixes)} VMs {result}")
 
 
-def _describe(intent: FixIntent) -> str:
+def _describe_fix(intent: FixIntent) -> str:
+    """Say what this journal entry does, as in "fixing web1 (force_stop=true on web1)"."""
     when = f" {intent.when}" if waits(intent) else ""
     return f"fixing {intent.vm}{when} ({in_short(intent.commands)})"
 
 
-FIX = OperationSpec(FixIntent, _describe, finish_fix)
+FIX = OperationSpec(FixIntent, _describe_fix, finish_fix)

@@ -63,7 +63,7 @@ async def apply_fix(
     """
     backend, run = run.backend, run.about(fix.vm)
     vm = require_vm(await backend.wait_for_answer(), fix.vm)
-    if not await _to_do(backend, fix.commands):
+    if not await _list_still_needed(backend, fix.commands):
         run.say(Stage.DONE, f"{in_short(fix.commands)}: already done")
         return
     if when is When.AT_NEXT_STOP and not await is_permanently_stopped(backend, vm.id):
@@ -72,9 +72,9 @@ async def apply_fix(
         return
     if run.cluster.migrations:
         await run.wait_for_migrations()
-    confirmed = await _confirmed(backend, fix, allow_reboot=allow_reboot, shown=shown)
+    confirmed = await _require_consent(backend, fix, allow_reboot=allow_reboot, shown=shown)
     await run.require_permission(fix.commands)
-    intent = _intent(run, fix, When.NOW, reboot=bool(confirmed))
+    intent = _make_intent(run, fix, When.NOW, reboot=bool(confirmed))
     with run.begin(intent) as part:
         await finish_fix(part.allowing(confirmed), intent)
 
@@ -87,44 +87,55 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     Raises `WorkflowFailed`, and what `Writer.send` raises.
     """
     backend, entry = run.backend, run.entry
-    vm_id, told = intent.vm, in_short(intent.commands)
+    vm_id, summary = intent.vm, in_short(intent.commands)
     waited = intent.when == When.AT_NEXT_STOP
-    to_do = await _to_do(backend, intent.commands)
+    to_do = await _list_still_needed(backend, intent.commands)
     if waited and to_do and not await is_permanently_stopped(backend, vm_id):
-        run.say(Stage.DONE, f"{told}: {When.AT_NEXT_STOP}")
+        run.say(Stage.DONE, f"{summary}: {When.AT_NEXT_STOP}")
         return
     for command in to_do:
-        try:
-            check = partial(_require_no_new_constraint, run, intent, command)
-            actions = await run.change(command, Stage.FIXING, check=check)
-        except Refused as error:
-            entry.close("not completed")
-            raise WorkflowFailed(
-                f"{told}: stopped before `{command}`: {error.what}; {_standing(backend, vm_id)}",
-                fix="check the doctor's findings again",
-            ) from error
-        except (CommandFailed, NotPermitted):
-            entry.close("refused by the cluster", End.REJECTED)
-            raise
-        await _wait_until_configured(run, vm_id, command)
-        if actions:
-            run.say(Stage.FOLLOWING, " and ".join(map(str, actions)))
-            await settled(backend, {action.resource for action in actions})
+        await _send_and_follow(run, intent, command)
     if intent.reboot:
         await settled(backend, {vm_id})
     entry.close("cured")
-    if waited:
-        how = "while it was stopped"
-    elif (vm := backend.cluster.vm(vm_id)) and was_started(intent.calls, vm):
-        if not intent.reboot:  # the closing check has not seen the time before a resumption
-            raise WorkflowFailed(
-                f"{vm_id} was restarted during this change; {standing_text(vm)}",
-                fix=f"the change itself has been made; `vmferry why {vm_id}` says what happened",
-            )
-        how = "restarted, as confirmed"
-    else:
-        how = "not restarted yet" if intent.reboot else "nothing was restarted"
-    run.say(Stage.DONE, f"{told} ({how})")
+    how = "while it was stopped" if waited else _require_no_surprise_restart(run, intent)
+    run.say(Stage.DONE, f"{summary} ({how})")
+
+
+async def _send_and_follow(run: Run, intent: FixIntent, command: Command) -> None:
+    """Send one command of a fix, and wait until Pacemaker has done what follows from it."""
+    backend, vm_id = run.backend, intent.vm
+    summary = in_short(intent.commands)
+    try:
+        check = partial(_require_no_new_constraint, run, intent, command)
+        actions = await run.change(command, Stage.FIXING, check=check)
+    except Refused as error:
+        run.entry.close("not completed")
+        raise WorkflowFailed(
+            f"{summary}: stopped before `{command}`: {error.what}; {_describe_vm(backend, vm_id)}",
+            fix="check the doctor's findings again",
+        ) from error
+    except (CommandFailed, NotPermitted):
+        run.entry.close("refused by the cluster", End.REJECTED)
+        raise
+    await _wait_until_configured(run, vm_id, command)
+    if actions:
+        run.say(Stage.FOLLOWING, " and ".join(map(str, actions)))
+        await settled(backend, {action.resource for action in actions})
+
+
+def _require_no_surprise_restart(run: Run, intent: FixIntent) -> str:
+    """Say whether the VM was restarted. Raises `WorkflowFailed` if it was, without consent."""
+    vm = run.cluster.vm(intent.vm)
+    if vm is None or not was_started(intent.calls, vm):
+        return "not restarted yet" if intent.reboot else "nothing was restarted"
+    if intent.reboot:
+        return "restarted, as confirmed"
+    # The closing check has not seen the time before a resumption.
+    raise WorkflowFailed(
+        f"{vm.id} was restarted during this change; {standing_text(vm)}",
+        fix=f"the change itself has been made; `vmferry why {vm.id}` says what happened",
+    )
 
 
 async def _require_no_new_constraint(run: Run, intent: FixIntent, command: Command) -> None:
@@ -136,7 +147,8 @@ async def _require_no_new_constraint(run: Run, intent: FixIntent, command: Comma
             raise Refused(f"that would remove {each.id}, which you did not confirm")
 
 
-def _intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
+def _make_intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
+    """Return what the journal keeps of a fix, with the constraints that it may remove."""
     vm = require_vm(run.cluster, fix.vm)
     shown = (c for c in vm.constraints if c.kind is ConstraintKind.PREFER or c.id in run.bans)
     return FixIntent(
@@ -151,14 +163,14 @@ def _intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
 
 def _defer(run: Run, fix: VmFix) -> None:
     """Write the fix to the journal, unless the same one waits there already."""
-    intent = _intent(run, fix, When.AT_NEXT_STOP, reboot=False)
+    intent = _make_intent(run, fix, When.AT_NEXT_STOP, reboot=False)
     known = (each for _, each in run.journal.unfinished(run.cluster) if isinstance(each, FixIntent))
     if all((each.when, each.commands) != (intent.when, intent.commands) for each in known):
         with run.begin(intent):
             pass
 
 
-async def _confirmed(
+async def _require_consent(
     backend: Backend, fix: VmFix, *, allow_reboot: bool, shown: Sequence[Action] | None
 ) -> tuple[str, ...]:
     """Return the VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused`
@@ -183,7 +195,8 @@ async def _confirmed(
     return stopped
 
 
-async def _to_do(backend: Backend, commands: Sequence[Command]) -> tuple[Command, ...]:
+async def _list_still_needed(backend: Backend, commands: Sequence[Command]) -> tuple[Command, ...]:
+    """Return those of the commands that would still change the configuration."""
     return effective_commands(await backend.configuration(), commands)
 
 
@@ -192,21 +205,23 @@ async def _wait_until_configured(run: Run, vm: str, command: Command) -> None:
     nothing. Raises `WorkflowFailed`."""
     to_do: Sequence[Command] = [command]
 
-    async def look() -> None:
+    async def read_again() -> None:
+        """Read the configuration, and note whether the command is still needed."""
         nonlocal to_do
-        to_do = await _to_do(run.backend, [command])
+        to_do = await _list_still_needed(run.backend, [command])
 
     with suppress(VmferryError):
         await run.backend.refresh()
-        await look()
-    if not await run.until(lambda _: not to_do, within_s=SHOWN_WITHIN_S, meanwhile=look):
+        await read_again()
+    if not await run.until(lambda _: not to_do, within_s=SHOWN_WITHIN_S, meanwhile=read_again):
         raise WorkflowFailed(
             f"timed out after {stretch(SHOWN_WITHIN_S):.0f} s: the configuration does not show "
-            f"`{command}`; {_standing(run.backend, vm)}"
+            f"`{command}`; {_describe_vm(run.backend, vm)}"
         )
 
 
-def _standing(backend: Backend, vm_id: str) -> str:
+def _describe_vm(backend: Backend, vm_id: str) -> str:
+    """Say in which state the VM is, or that it has been deleted."""
     vm = backend.cluster.vm(vm_id)
     if vm is None:
         return f"{vm_id} is no longer in the configuration"

@@ -50,6 +50,8 @@ from backends.operations.workflows.rescue import propose_rescue
 
 
 class Leftovers(Struct, frozen=True):
+    """The constraints of a VM that a plan has shown, and the edits that remove its leftovers."""
+
     constraints: tuple[Constraint, ...]
     edits: tuple[Command, ...]
     of_others: tuple[Constraint, ...]
@@ -85,9 +87,9 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     _require_at_rest(context, name)
     causes = (cluster.vm(each.cause) for each in abandoned if name in (each.resource, each.cause))
     for cause in filter(None, causes):
-        if blocking_migration(cause) or (_is_guard(cluster, cause)):
+        if blocking_migration(cause) or (_is_left_guarded(cluster, cause)):
             return await propose_rescue(context, cause.id, RescueMode.RECOVER)
-    return await complete(await _draft(context, name, vm, abandoned))
+    return await complete(await _draft_clear(context, name, vm, abandoned))
 
 
 async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
@@ -97,6 +99,7 @@ async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
 
 
 async def _draft_without_recovery(context: Context, name: str) -> Proposal[Leftovers]:
+    """Draft the clear of one VM among several. Raises `Refused` if it needs none, or a recovery."""
     cluster = context.backend.cluster
     require_readable(cluster, name)
     _require_at_rest(context, name)
@@ -106,27 +109,34 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
         raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
     if not (vm.constraints or abandoned):
         raise Refused(f"{name} has no leftover constraints")
-    return await _draft(context, name, vm, abandoned)
+    return await _draft_clear(context, name, vm, abandoned)
 
 
-async def _draft(
+async def _draft_clear(
     context: Context, name: str, vm: VM | None, abandoned: tuple[Record, ...]
 ) -> Proposal[Leftovers]:
+    """Draft the removal of a resource's constraints, and of what these records have set."""
     backend, cluster = context.backend, context.backend.cluster
     constraints = vm.constraints if vm else ()
     if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
         context = await with_report(context)
     abandoned = tuple(each for each in abandoned if not needs_recovery(cluster, each))
     edits, actions = await _choose_edits(backend, vm, abandoned)
-    findings = context.report.findings if context.report else ()
-    protective = tuple(why_bans_protect(vm, findings)) if vm else ()
-    what = "leftover constraints" if not abandoned else "leftovers"
-    others = (cluster.vm(r.resource) for r in abandoned if r.prefers and r.resource != name)
-    of_others = tuple(each for other in others if other for each in other.constraints)
+    effects = list(describe_actions(cluster, actions))
+    protective: tuple[str, ...] = ()
+    deliberate: tuple[str, ...] = ()
+    if vm is not None:
+        findings = context.report.findings if context.report else ()
+        protective = tuple(why_bans_protect(vm, findings))
+        deliberate = tuple(_warn_of_deliberate(vm))
+        effects += _describe_constraints(context, vm)
+        effects += [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
+    what = "leftovers" if abandoned else "leftover constraints"
+    of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
     return Proposal(
         context=context,
         plan=Leftovers(constraints, edits, of_others),
-        run=_run,
+        run=_run_clear,
         goal=partial(_list_remaining, name),
         name=name,
         title=f"Remove the {what} of {name}",
@@ -139,19 +149,19 @@ async def _draft(
             audited=PlannedMoves({}, edits),
             version=cluster.version,
         ),
-        briefing=Briefing(
-            effects=(
-                *describe_actions(cluster, actions),
-                *(_describe_constraints(context, vm) if vm else ()),
-                *(
-                    Remark(e.text, Level.CAUTION)
-                    for e in confined_by_bans(cluster, [vm] if vm else [])
-                ),
-            ),
-            warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
-        ),
+        briefing=Briefing(effects=tuple(effects), warnings=(*protective, *deliberate)),
         refusal=why_unpredictable(cluster, actions),
     )
+
+
+def _list_constraints_of_others(
+    cluster: Cluster, name: str, abandoned: Sequence[Record]
+) -> Iterator[Constraint]:
+    """Yield the constraints of the other VMs that these abandoned operations were moving."""
+    for record in abandoned:
+        other = cluster.vm(record.resource)
+        if record.prefers and record.resource != name and other is not None:
+            yield from other.constraints
 
 
 def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
@@ -160,15 +170,16 @@ def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
         yield f"{name} has got a new constraint ({all_of(each.id for each in vm.constraints)})"
 
 
-def _is_guard(cluster: Cluster, vm: VM) -> bool:
+def _is_left_guarded(cluster: Cluster, vm: VM) -> bool:
     """Return whether the VM was left in maintenance mode by its own guard, not as a bystander."""
     own = (each for each in cluster.records if each.resource == each.cause == vm.id)
     return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
 
 
 def needs_recovery(cluster: Cluster, record: Record) -> bool:
+    """Return whether the VM for whose sake this record was set is still blocked or guarded."""
     vm = cluster.vm(record.cause)
-    return vm is not None and (blocking_migration(vm) is not None or _is_guard(cluster, vm))
+    return vm is not None and (blocking_migration(vm) is not None or _is_left_guarded(cluster, vm))
 
 
 async def _choose_edits(
@@ -176,34 +187,42 @@ async def _choose_edits(
 ) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
     """Return the edits and their predicted actions. The edits include constraints that the same
     operations left on other VMs, if removing those causes no further action."""
-    restores = (
-        edit_marks.permanent(
-            resource_commands.restore_meta(record.resource, each.name, each.before)
-        )
-        for record in abandoned
-        for each in record.settings
-        if each.cause == record.resource
-    )
-    edits = (*(clearing_all(vm) if vm and vm.constraints else ()), *restores)
+    edits: list[Command] = []
+    if vm is not None and vm.constraints:
+        edits += clearing_all(vm)
+    edits += _list_restores(abandoned)
     releases = list_releases(abandoned)
     actions = await predict_side_effects(backend, (*releases, *edits), at_once=True)
-    others = (
-        edit
-        for record in abandoned
-        if record.prefers and (other := backend.cluster.vm(record.resource)) and other != vm
-        for edit in clearing_own(other, record.prefers, ())
-    )
-    if (more := (*edits, *others)) != edits:
-        same = await predict_side_effects(backend, (*releases, *more), at_once=True) == actions
-        edits = more if same else edits
-    return edits, actions
+    of_others: list[Command] = []
+    for record in abandoned:
+        other = backend.cluster.vm(record.resource)
+        if record.prefers and other is not None and other != vm:
+            of_others += clearing_own(other, record.prefers, ())
+    if of_others:
+        everything = (*releases, *edits, *of_others)
+        if await predict_side_effects(backend, everything, at_once=True) == actions:
+            edits += of_others
+    return tuple(edits), actions
+
+
+def _list_restores(records: Sequence[Record]) -> Iterator[Command]:
+    """Yield the edits that revert what was set on a resource for its own sake."""
+    for record in records:
+        for setting in record.settings:
+            if setting.cause == record.resource:
+                name, before = setting.name, setting.before
+                yield edit_marks.permanent(
+                    resource_commands.restore_meta(record.resource, name, before)
+                )
 
 
 def _require_at_rest(context: Context, name: str) -> None:
+    """Raise `Refused` while the VM migrates, or a running vmferry works on it."""
     cluster = context.backend.cluster
     running = (r.by for r in cluster.records if r.resource == name and r.life is Life.RUNNING)
     other = context.journal.running_elsewhere(cluster, name)
-    if (whose := other.kind if other else next(running, None)) is not None:
+    whose = other.kind if other else next(running, None)
+    if whose is not None:
         raise Refused(
             f"a running vmferry is still working on it ({whose})",
             where=name,
@@ -218,6 +237,7 @@ def _require_at_rest(context: Context, name: str) -> None:
 
 
 def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
+    """Yield a line for each constraint of the VM, with when it was set and when it expires."""
     cluster = context.backend.cluster
     times = constraint_times(context.journal, cluster)
     for each in vm.constraints:
@@ -228,6 +248,7 @@ def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
 
 
 def _warn_of_deliberate(vm: VM) -> Iterator[str]:
+    """Yield warnings about the constraints that somebody may have set on purpose."""
     by_reason: dict[str, list[str]] = {}
     for constraint in vm.constraints:
         if (why := why_on_purpose(vm, constraint)) is not None:
@@ -236,7 +257,7 @@ def _warn_of_deliberate(vm: VM) -> Iterator[str]:
         yield f"{all_of(ids)} may have been set on purpose: {why}"
 
 
-async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
+async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
     """Remove the leftovers. Raises `Refused` if the VM is migrating or about to, or if
     more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
@@ -248,6 +269,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         raise Refused(f"{name} has no leftover constraints")
 
     async def require_as_shown() -> None:
+        """Raise `Refused` if there are constraints or consequences that the plan did not show."""
         now = run.cluster.vm(name)
         if now is not None and (move := await _find_pending_move(run.backend, now)):
             raise Refused(
@@ -259,8 +281,10 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         known = {action.what for action in proposal.work.actions}
         news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
         names = {name, *(each.vm for each in plan.of_others)}
-        present = (c for each in run.cluster.vms if each.id in names for c in each.constraints)
-        news += (f"{c.id} is new" for c in present if c not in (*plan.constraints, *plan.of_others))
+        shown = (*plan.constraints, *plan.of_others)
+        for concerned in run.cluster.vms:
+            if concerned.id in names:
+                news += [f"{c.id} is new" for c in concerned.constraints if c not in shown]
         if news:
             what = f"the cluster has changed since: {' and '.join(news)}"
             raise Refused(what, fix="review the new plan")
@@ -280,7 +304,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         except Refused:
             part.entry.close("not cleared")
             raise
-        _close(part, intent)
+        _close_as_cleared(part, intent)
 
 
 async def _find_pending_move(backend: Backend, vm: VM) -> Action | None:
@@ -291,7 +315,7 @@ async def _find_pending_move(backend: Backend, vm: VM) -> Action | None:
     return next((a for a in elsewhere if is_preferred_on(vm, a.target or "")), None)
 
 
-async def _finish(run: Run, intent: ClearIntent) -> None:
+async def _finish_clear(run: Run, intent: ClearIntent) -> None:
     """Finish an interrupted clear, unless that would stop a guest: the operator who confirmed the
     stop may be gone."""
 
@@ -307,7 +331,7 @@ async def _finish(run: Run, intent: ClearIntent) -> None:
             f"the constraints of {intent.vm} remain: {error.what}",
             fix=f"vmferry clear {intent.vm} shows what would happen without them",
         ) from error
-    _close(run, intent)
+    _close_as_cleared(run, intent)
 
 
 def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
@@ -322,7 +346,8 @@ def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
     return pins if calls(vm) == intent.calls else ()
 
 
-def _close(run: Run, intent: ClearIntent) -> None:
+def _close_as_cleared(run: Run, intent: ClearIntent) -> None:
+    """Close the journal entry, and report any newer constraints that the VM keeps."""
     run.entry.close("cleared")
     name, vm = intent.vm, run.cluster.vm(intent.vm)
     text = f"{name} has no leftover constraints"
@@ -334,7 +359,7 @@ def _close(run: Run, intent: ClearIntent) -> None:
 CLEAR = OperationSpec(
     ClearIntent,
     lambda intent: f"removing the constraints of {intent.vm}",
-    _finish,
+    _finish_clear,
     resumes_unsent=False,
     undo="vmferry does not restore constraints that it has cleared",
 )

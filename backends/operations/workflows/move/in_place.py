@@ -95,7 +95,7 @@ async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPl
     draft = Proposal(
         context=context,
         plan=in_place,
-        run=_run,
+        run=_run_in_place,
         name=in_place.vms[0] if len(in_place.vms) == 1 else "",
         title=f"Change the settings of {names}",
         label="Change",
@@ -108,7 +108,8 @@ async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPl
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[InPlace], run: Run) -> None:
+async def _run_in_place(proposal: Proposal[InPlace], run: Run) -> None:
+    """Make the confirmed edits, and report that."""
     await set_in_place(run.allowing(proposal.stakes.stopped), proposal.plan)
     run.say(Stage.DONE, f"the settings of {some_of(proposal.plan.vms)} were changed")
 
