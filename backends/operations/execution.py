@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.power import POWER_RUNS
 from backends.model.replace import replace
@@ -26,37 +27,76 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     """Carry out a proposal. Raises `Refused` if nothing was sent; `WorkflowFailed` if the cluster
     does not meet its goal in the end, or if a guest came to harm."""
     backend = proposal.context.backend
-    result: list[Progress] = []
-    has_ended = False
-
-    def hold_result(progress: Progress) -> None:
-        """Success is reported only after the closing check."""
-        if result and not has_ended:
-            report(result.pop())
-        if not result and progress.stage is Stage.DONE and progress.vm in ("", proposal.name):
-            vm = backend.cluster.vm(progress.vm)
-            result.append(replace(progress, node=progress.node or (vm.node if vm else None)))
-        else:
-            report(progress)
-
+    reports = _ResultHolder(proposal, report)
     try:
-        async with _announce_power_run(proposal), safe_path(proposal, consent, hold_result) as run:
+        async with _announce_power_run(proposal), safe_path(proposal, consent, reports.add) as run:
             await proposal.run(proposal, run)
-            has_ended = True
+            reports.has_ended = True
     except WorkflowFailed as harm:
-        has_summary = has_ended and result and not result[0].vm
-        if has_summary and proposal.goal and not any(proposal.goal(backend.cluster)):
-            raise WorkflowFailed(f"{result[0].text}; but {harm.text}", fix=harm.fix) from harm
+        summary = reports.summary
+        if summary is not None and proposal.goal and not any(proposal.goal(backend.cluster)):
+            # The goal is met, but the closing check has found harm. The last line says both.
+            raise WorkflowFailed(f"{summary}; but {harm.text}", fix=harm.fix) from harm
         raise
-    is_partial = any(last.partial for last in result)
-    if proposal.goal and not is_partial and (lacking := [*proposal.goal(backend.cluster)]):
-        raise WorkflowFailed(
-            "; ".join((*lacking, *map(_describe_past, result))),
-            fix="`vmferry since 10m` shows what else has happened",
-        )
-    for last in result:
-        news = describe_news({last.vm: last.node} if last.node else {}, backend.cluster)
-        report(replace(last, text=f"{news[0]}; {_describe_past(last)}" if news else last.text))
+    _require_goal(proposal, reports.result)
+    if reports.result is not None:
+        report(_update_result(reports.result, backend.cluster))
+
+
+class _ResultHolder:
+    """Passes an operation's reports on, but holds its result back until the closing check."""
+
+    def __init__(self, proposal: AnyProposal, report: ProgressCallback) -> None:
+        self._proposal = proposal
+        self._report = report
+        self.result: Progress | None = None
+        """The report of success that is held back."""
+        self.has_ended = False
+        """Whether the workflow has returned, so that only cleanup and the closing check report."""
+
+    @property
+    def summary(self) -> str | None:
+        """What a workflow that has ended said of itself as a whole, rather than of one VM."""
+        if self.has_ended and self.result is not None and not self.result.vm:
+            return self.result.text
+        return None
+
+    def add(self, progress: Progress) -> None:
+        """Pass a report on, or hold it back if it may be the operation's result."""
+        if self.result is not None and not self.has_ended:
+            # The workflow goes on, so that was only the result of a step.
+            earlier, self.result = self.result, None
+            self._report(earlier)
+        is_result = progress.stage is Stage.DONE and progress.vm in ("", self._proposal.name)
+        if is_result and self.result is None:
+            vm = self._proposal.context.backend.cluster.vm(progress.vm)
+            present_node = vm.node if vm else None
+            self.result = replace(progress, node=progress.node or present_node)
+        else:
+            self._report(progress)
+
+
+def _require_goal(proposal: AnyProposal, result: Progress | None) -> None:
+    """Raise `WorkflowFailed` if the cluster does not meet the proposal's goal now."""
+    if not proposal.goal:
+        return
+    if result is not None and result.partial:
+        return  # It has said itself that work is left.
+    clauses = list(proposal.goal(proposal.context.backend.cluster))
+    if not clauses:
+        return
+    if result is not None:
+        clauses.append(_describe_past(result))
+    raise WorkflowFailed("; ".join(clauses), fix="`vmferry since 10m` shows what else has happened")
+
+
+def _update_result(result: Progress, cluster: Cluster) -> Progress:
+    """Return the last line: the result, preceded by what has happened to its VM since."""
+    places = {result.vm: result.node} if result.node else {}
+    news = describe_news(places, cluster)
+    if not news:
+        return result
+    return replace(result, text=f"{news[0]}; {_describe_past(result)}")
 
 
 @asynccontextmanager
@@ -73,7 +113,10 @@ async def _announce_power_run(proposal: AnyProposal) -> AsyncIterator[None]:
 
 
 def _describe_past(result: Progress) -> str:
-    return f"before that, {f'it was on {result.node}' if result.result else result.text}"
+    """Word a result that is no longer true as a clause that begins with "before that"."""
+    if result.result:
+        return f"before that, it was on {result.node}"
+    return f"before that, {result.text}"
 
 
 @asynccontextmanager
@@ -82,56 +125,54 @@ async def safe_path(
 ) -> AsyncIterator[Run]:
     """Check consent and facts, and yield a supervised `Run` whose guests are checked at its end."""
     backend, journal = proposal.context.backend, proposal.context.journal
+    actions, stopped = proposal.work.actions, proposal.stakes.stopped
     async with start_operation(backend, journal, report) as run:
         require_possible(proposal)
         _require_consent(proposal, consent)
         await confirm_facts(backend, proposal.work.facts, allow_unchecked=consent.unchecked)
-        unchecked = [action.resource for action in proposal.work.facts.actions if consent.unchecked]
-        adopted = frozenset(record.key for record in proposal.work.adopted)
-        run = replace(
-            run,
-            unchecked=unchecked,
-            terms=proposal.migrations.terms,
-            forecasts=proposal.migrations.safeguards.forecasts,
-            overcommitted=[
-                a.resource for a in proposal.work.actions if a.target in consent.overfilled
-            ],
-            adopted=adopted,
-            bans=proposal.work.bans,
-            losses=consent.losses,
-            restarting=proposal.restarting,
-        )
-        if (
-            proposal.traits.is_urgent and proposal.stakes.stopped
-        ):  # A rescue cannot turn back once it has begun.
-            losses = await find_losses(
-                backend, proposal.stakes.stopped, proposal.work.actions, within_s=URGENT_WITHIN_S
-            )
+        run = _with_consent(run, proposal, consent)
+        if proposal.traits.is_urgent and stopped:
+            # A rescue cannot turn back once it has begun, so its losses are checked now.
+            losses = await find_losses(backend, stopped, actions, within_s=URGENT_WITHIN_S)
             require_accepted(losses.known, consent.losses)
         if proposal.traits.stops_cluster:
-            yield run
+            yield run  # No Pacemaker is left to answer a closing check.
             return
         consented = (*consent.stopped, *proposal.stakes.dead)
-        check = ClosingCheck(
-            run,
-            consented,
-            proposal.work.actions,
-            proposal.name,
-            companions=proposal.migrations.safeguards.companions,
-        )
+        companions = proposal.migrations.safeguards.companions
+        check = ClosingCheck(run, consented, actions, proposal.name, companions=companions)
         async with check.watching(), supervise(run):
             await protect_permanently(run)
             yield run
             await check.settle()
 
 
+def _with_consent(run: Run, proposal: AnyProposal, consent: Consent) -> Run:
+    """Return the run with what the plan has shown and the operator has confirmed."""
+    work = proposal.work
+    unchecked = [action.resource for action in work.facts.actions] if consent.unchecked else []
+    return replace(
+        run,
+        unchecked=unchecked,
+        terms=proposal.migrations.terms,
+        forecasts=proposal.migrations.safeguards.forecasts,
+        overcommitted=[each.resource for each in work.actions if each.target in consent.overfilled],
+        adopted=frozenset(record.key for record in work.adopted),
+        bans=work.bans,
+        losses=consent.losses,
+        restarting=proposal.restarting,
+    )
+
+
 def require_possible(proposal: AnyProposal) -> None:
-    """Raises `Refused`."""
+    """Raise `Refused` if the plan has found that the proposal cannot be carried out."""
     if proposal.refusal is not None:
         raise Refused(proposal.refusal, fix="nothing was changed")
 
 
 def _require_consent(proposal: AnyProposal, consent: Consent) -> None:
+    """Raise `Refused` unless the consent covers each stop, overfilled node, loss and unanswered
+    check of the plan."""
     if missing := [vm for vm in proposal.stakes.stopped if vm not in consent.stopped]:
         raise Refused(f"the stop of {all_of(missing)} was not confirmed")
     if missing := [node for node in proposal.stakes.overfilled if node not in consent.overfilled]:
