@@ -14,34 +14,53 @@ from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import RESTARTED
 from backends.journal.intents import FenceTestIntent
 from backends.journal.store import Intent, Journal
-from backends.model.cluster import Cluster, NodeState
+from backends.model.cluster import Cluster, Node, NodeState
 
 _LATE_S = 10.0
 """An event may be seen this long after the action that has caused it has ended."""
 _NEWEST = 10
+"""How many finished journal entries are searched."""
 
 
 def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
-    """`cluster`: the state in which the event was seen."""
+    """Return whether an operator has asked for this event. `cluster`: the state that showed it."""
     if event.kind == RESTARTED:
-        stopped = {vm for each in _current(cluster, journal) for vm in each.consented}
-        return event.cause is None and event.vm in stopped
+        return _is_confirmed_restart(event, cluster, journal)
     node = cluster.node(event.node or "")
-    is_offline = event.kind == "node" and node is not None and node.state is NodeState.OFFLINE
-    if is_offline and any(each.node == event.node for each in cluster.shutdown.nodes):
-        return True
-    if node is None or not node.standby or any(node.name in vm.nodes for vm in cluster.vms):
+    if node is None:
         return False
-    if event.kind == "node" and node.rolling_reboot and node.state is NodeState.OFFLINE:
+    went_offline = event.kind == "node" and node.state is NodeState.OFFLINE
+    if went_offline and any(each.node == event.node for each in cluster.shutdown.nodes):
         return True
-    if event.kind == "node" or (event.kind == "fencing" and event.state != "failed"):
-        tests = (each for each in _current(cluster, journal) if isinstance(each, FenceTestIntent))
-        return any(each.node == node.name for each in tests)
+    if not _is_evacuated(cluster, node):
+        return False  # A rolling reboot and a fence test take down only an empty node.
+    if went_offline and node.rolling_reboot:
+        return True
+    was_fenced = event.kind == "fencing" and event.state != "failed"
+    if event.kind == "node" or was_fenced:
+        return _has_fence_test(node, cluster, journal)
     return False
 
 
-def _current(cluster: Cluster, journal: Journal) -> Iterator[Intent]:
-    """The actions that a vmferry is carrying out, or has just ended."""
+def _is_confirmed_restart(event: Event, cluster: Cluster, journal: Journal) -> bool:
+    """Return whether a guest's restart has consent in a recent operation, and no other cause."""
+    consented = {vm for each in _list_recent_intents(cluster, journal) for vm in each.consented}
+    return event.cause is None and event.vm in consented
+
+
+def _is_evacuated(cluster: Cluster, node: Node) -> bool:
+    """Return whether the node is in standby and runs no VM."""
+    return node.standby and not any(node.name in vm.nodes for vm in cluster.vms)
+
+
+def _has_fence_test(node: Node, cluster: Cluster, journal: Journal) -> bool:
+    """Return whether a fence test of this node is running, or has just ended."""
+    intents = _list_recent_intents(cluster, journal)
+    return any(isinstance(each, FenceTestIntent) and each.node == node.name for each in intents)
+
+
+def _list_recent_intents(cluster: Cluster, journal: Journal) -> Iterator[Intent]:
+    """Yield the operations that a vmferry is carrying out, or has just ended."""
     yield from journal.running(cluster)
     for intent, lines in islice(journal.finished_entries(cluster), _NEWEST):
         if lines[-1].at > time.time() - _LATE_S:

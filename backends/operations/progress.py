@@ -14,6 +14,8 @@ from backends.model.text import with_label
 
 
 class Stage(StrEnum):
+    """The part of an operation to which a report or a line of the journal belongs."""
+
     PREPARING = "preparing"
     MOVING = "moving"
     FIXING = "curing"
@@ -41,6 +43,7 @@ class Progress(Struct, frozen=True):
     """What a workflow is doing. `migration` is set while the VM is being migrated."""
 
     vm: str
+    """What the report is about; empty for the operation as a whole."""
     stage: Stage
     text: str
     migration: Migration | None = None
@@ -59,6 +62,7 @@ class Progress(Struct, frozen=True):
     is_detail: bool = False
     """Whether a later report says the same, so that only a verbose output needs it."""
     turn: TurnStep | None = None
+    """Set if it reports a step of an operation that takes one node after the other."""
     gives_up_at: float | None = None
     """When the wait that it reports will end at the latest, by `time.monotonic`."""
 
@@ -82,7 +86,7 @@ def note(vm: str, text: str) -> Progress:
 
 
 def sending(vm: str, stage: Stage, command: Command) -> Progress:
-    """The report of a command that is about to be sent."""
+    """Return the report of a command that is about to be sent."""
     return Progress(vm, stage, command.purpose, is_command=True)
 
 

@@ -27,22 +27,26 @@ from backends.operations.workflows.change.proposal import propose_change
 from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_moves
 
 MOST = 10
+"""How many past actions are offered."""
 
 
-class _Done(Struct, frozen=True):
+class _Workflow(Struct, frozen=True):
     """A workflow that has changed something."""
 
     intent: Intent
     trips: tuple[Trip, ...]
+    """Each VM that it has moved, with source and target."""
     end: Closed
 
     @property
     def undoes(self) -> float | None:
+        """The time of the action that this workflow has undone, if it is an undo."""
         return getattr(self.intent, "undoes", None)
 
     @property
     def action(self) -> float:
-        """The same for all workflows of one action, and for those that undo it."""
+        """The time that identifies its action. All workflows of one action share it, and so do
+        those that undo it."""
         queued_at = self.intent.queued_at if isinstance(self.intent, MoveIntent) else None
         return self.undoes or queued_at or self.intent.at
 
@@ -53,87 +57,119 @@ def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
     Moves that were confirmed together are one action. An action stays in the list until all of it
     is undone: its commands, then the places of its VMs, then constraints that moves have removed.
     """
-    found = (_done(*each) for each in journal.finished_entries(cluster))
+    found = (_read_workflow(*each) for each in journal.finished_entries(cluster))
     ended = sorted(filter(None, found), key=lambda done: done.intent.at)
     evacuations = [done for done in ended if isinstance(done.intent, EvacuationIntent)]
-    actions: dict[float, list[_Done]] = defaultdict(list)
+    actions: dict[float, list[_Workflow]] = defaultdict(list)
     for done in ended:
-        if not any(_is_part_of(done.intent, each) for each in evacuations):
+        if not any(_is_move_of_evacuation(done.intent, each) for each in evacuations):
             actions[done.action].append(done)
-    past = (_action(cluster, at, actions[at]) for at in sorted(actions, reverse=True))
+    past = (_make_past_action(cluster, at, actions[at]) for at in sorted(actions, reverse=True))
     return tuple(islice(filter(None, past), MOST))
 
 
-def _done(intent: Intent, lines: Sequence[Entry]) -> _Done | None:
-    notes, end = [line for line in lines if isinstance(line, Note)], lines[-1]
+def _read_workflow(intent: Intent, lines: Sequence[Entry]) -> _Workflow | None:
+    """Return what a finished journal entry has changed; `None` if it leaves nothing to undo."""
+    end = lines[-1]
+    if not isinstance(end, Closed) or isinstance(intent, SupervisionIntent):
+        return None
+    notes = [line for line in lines if isinstance(line, Note)]
     sent = [note for note in notes if note.command and note.stage != Stage.PREPARING]
-    if not sent or not isinstance(end, Closed) or isinstance(intent, SupervisionIntent):
+    if not sent:
         return None
     if end.end is End.REJECTED and len(sent) == 1:
-        return None
+        return None  # Its only command had no effect.
     if isinstance(intent, MoveIntent) and end.end is not End.NOT_MOVED:
-        return _Done(intent, ((intent.vm, intent.source, intent.target),), end)
-    return _Done(intent, tuple(trip for note in notes for trip in note.trips), end)
+        return _Workflow(intent, ((intent.vm, intent.source, intent.target),), end)
+    return _Workflow(intent, tuple(trip for note in notes for trip in note.trips), end)
 
 
-def _is_part_of(intent: Intent, emptying: _Done) -> bool:
-    during = emptying.intent.at <= intent.at <= emptying.end.at
-    node = emptying.intent.node if isinstance(emptying.intent, EvacuationIntent) else None
-    return during and isinstance(intent, MoveIntent) and intent.source == node
+def _is_move_of_evacuation(intent: Intent, evacuation: _Workflow) -> bool:
+    """Return whether this is a move off the evacuated node, made during the evacuation."""
+    if not isinstance(intent, MoveIntent) or not isinstance(evacuation.intent, EvacuationIntent):
+        return False
+    is_during = evacuation.intent.at <= intent.at <= evacuation.end.at
+    return is_during and intent.source == evacuation.intent.node
 
 
-def _action(cluster: Cluster, at: float, workflows: Sequence[_Done]) -> PastAction | None:
-    """`workflows`: those of one action, and those that have undone it. `None` if all is undone."""
+def _make_past_action(
+    cluster: Cluster, at: float, workflows: Sequence[_Workflow]
+) -> PastAction | None:
+    """Return an action with the next step that undoes it; `None` if all of it is undone.
+
+    `workflows`: those of the action itself, and those that have undone a part of it.
+    """
     own = [done.intent for done in workflows if done.undoes is None]
-    is_undone = len(own) < len(workflows)
     if not own:
         return None
-    if not isinstance(own[0], MoveIntent) and not is_undone:
-        return _past(cluster, own[0])
-    what = describe(own[0])
-    if len(own) > 1:
-        targets = dict.fromkeys(part.target or "" for each in own for part in each.parts)
-        what = f"moving {all_of(each.resource for each in own)} to {all_of(targets)}"
-    if moves := tuple(_ways_back(cluster, workflows)):
-        return PastAction(at, f"{what} (partly undone)" if is_undone else what, moves=moves)
-    if is_undone and (again := next(_constraints_back(cluster, workflows), None)):
-        return PastAction(at, f"{what} (partly undone)", replace(again, undoes=at))
-    why = "; ".join(_where(cluster, each.resource) for each in own)
-    return None if is_undone else PastAction(at, what, why_not=why)
+    has_undo_begun = len(own) < len(workflows)
+    if not isinstance(own[0], MoveIntent) and not has_undo_begun:
+        return _plan_undo_by_kind(cluster, own[0])
+
+    what = _describe_action(own)
+    if has_undo_begun:
+        what = f"{what} (partly undone)"
+    if moves := tuple(_list_moves_back(cluster, workflows)):
+        return PastAction(at, what, moves=moves)
+    if not has_undo_begun:  # Its VMs are no longer where it has left them.
+        why = "; ".join(_describe_location(cluster, each.resource) for each in own)
+        return PastAction(at, what, why_not=why)
+    change = next(_list_constraints_to_restore(cluster, workflows), None)
+    if change is None:
+        return None
+    return PastAction(at, what, replace(change, undoes=at))
 
 
-def _ways_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[tuple[str, str]]:
-    """The VMs that are still where these workflows have left them, with their nodes from before."""
+def _describe_action(intents: Sequence[Intent]) -> str:
+    """Describe one workflow, or several moves that were confirmed together."""
+    if len(intents) == 1:
+        return describe(intents[0])
+    targets = dict.fromkeys(part.target or "" for each in intents for part in each.parts)
+    return f"moving {all_of(each.resource for each in intents)} to {all_of(targets)}"
+
+
+def _list_moves_back(cluster: Cluster, workflows: Sequence[_Workflow]) -> Iterator[tuple[str, str]]:
+    """Yield each VM that is still where these workflows have left it, with its earlier node."""
     trips = [trip for done in workflows for trip in done.trips]
-    homes = {vm: source for vm, source, _ in reversed(trips)}
-    for name, place in {vm: target for vm, _, target in trips}.items():
-        vm, home = cluster.vm(name), homes[name]
-        if vm is not None and home and place and home != place == vm.node:
+    first_sources = {vm: source for vm, source, _ in reversed(trips)}
+    last_targets = {vm: target for vm, _, target in trips}
+    for name, target in last_targets.items():
+        vm, home = cluster.vm(name), first_sources[name]
+        if vm is None or not home or not target:
+            continue
+        if vm.node == target and target != home:
             yield name, home
 
 
-def _constraints_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[Change]:
-    """Changes that restore the bans and preferences that these moves have removed, each once. The
-    constraint that a move has kept is not one of them."""
+def _list_constraints_to_restore(
+    cluster: Cluster, workflows: Sequence[_Workflow]
+) -> Iterator[Change]:
+    """Yield the changes that restore the bans and preferences which these moves have removed."""
     intents = [done.intent for done in workflows]
     kept = {each.vm for each in intents if isinstance(each, MoveIntent) and each.keep}
     for number, intent in enumerate(intents):
-        later = [each.steps for each in intents[number:] if isinstance(each, ChangeIntent)]
-        for constraint in intent.removed if isinstance(intent, MoveIntent) else ():
-            is_own = constraint.vm in kept and constraint.kind is ConstraintKind.PREFER
-            again = None if is_own else plan_again(cluster, constraint)
-            if again is not None and again.steps not in later:
-                yield again
+        if not isinstance(intent, MoveIntent):
+            continue
+        restored = [each.steps for each in intents[number:] if isinstance(each, ChangeIntent)]
+        for constraint in intent.removed:
+            if constraint.vm in kept and constraint.kind is ConstraintKind.PREFER:
+                continue  # The move itself has made and kept it.
+            change = plan_again(cluster, constraint)
+            if change is not None and change.steps not in restored:
+                yield change
 
 
-def _where(cluster: Cluster, name: str) -> str:
+def _describe_location(cluster: Cluster, name: str) -> str:
+    """Say on which node the VM is now, or that it is not running."""
     vm = cluster.vm(name)
     return f"{name} is on {vm.node} now" if vm and vm.node else f"{name} is not running now"
 
 
 def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | None:
-    """What is left to undo of the action of this time; `None` if nothing is."""
-    for each in past_actions(journal, cluster) if at is not None else ():
+    """Say what another undo would do for the action of this time; `None` if nothing is left."""
+    if at is None:
+        return None
+    for each in past_actions(journal, cluster):
         if each.at == at and each.moves:
             ways = all_of(f"{vm} back to {node}" for vm, node in each.moves)
             return f"Undo it once more to move {ways}."
@@ -142,13 +178,17 @@ def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | 
     return None
 
 
-def _past(cluster: Cluster, intent: Intent) -> PastAction:
-    past, undo = PastAction(intent.at, describe(intent)), spec_of(intent).undo
-    return replace(past, why_not=undo) if isinstance(undo, str) else undo(cluster, intent, past)
+def _plan_undo_by_kind(cluster: Cluster, intent: Intent) -> PastAction:
+    """Return a past action with the undo that its kind of operation defines, or why it has none."""
+    past = PastAction(intent.at, describe(intent))
+    undo = spec_of(intent).undo
+    if isinstance(undo, str):
+        return replace(past, why_not=undo)
+    return undo(cluster, intent, past)
 
 
 async def propose_undo(context: Context, past: PastAction) -> AnyProposal:
-    """Raises `Refused` if there is none."""
+    """Return the proposal that undoes a past action. Raises `Refused` if there is none."""
     if past.propose is not None:
         return await past.propose(context)
     if past.moves:
@@ -160,6 +200,7 @@ async def propose_undo(context: Context, past: PastAction) -> AnyProposal:
 
 
 async def _propose_moves_back(context: Context, past: PastAction) -> MoveProposal:
+    """Propose to move back those VMs that can, and warn of the others. Raises `Refused`."""
     possible, reasons = [], list[str]()
     for node in dict.fromkeys(home for _, home in past.moves):
         plan = await context.backend.plan([vm for vm, home in past.moves if home == node], node)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+
 from backends.model.checklist import Status
 from backends.model.migration import pause_text
 from backends.model.text import some_of, span_text
@@ -23,21 +25,30 @@ def summarize(checklist: Checklist, now: float) -> str:
     took = span_text(now - checklist.began_at)
     if checklist.nodes:
         return _summarize_turns(checklist, took)
-    trips = checklist.vms
+    return "; ".join((*_describe_done(checklist.vms, took), *_describe_shortfalls(checklist.vms)))
+
+
+def _describe_done(trips: Sequence[Trip], took: str) -> Iterator[str]:
+    """Count the VMs that moved live, and name those that restarted or stopped as confirmed."""
     done = [trip for trip in trips if trip.status is Status.DONE]
     live = [trip for trip in done if trip.was_live]
     vms = "VM" if len(trips) == 1 else "VMs"
-    parts = [f"{len(live)} of {len(trips)} {vms} moved live in {took}{_describe_pause(live)}"]
+    yield f"{len(live)} of {len(trips)} {vms} moved live in {took}{_describe_pause(live)}"
     for text in dict.fromkeys(trip.text for trip in done if not trip.was_live):
-        parts.append(f"{some_of([trip.name for trip in done if trip.text == text])} {text}")
+        names = [trip.name for trip in done if trip.text == text]
+        yield f"{some_of(names)} {text}"
+
+
+def _describe_shortfalls(trips: Sequence[Trip]) -> Iterator[str]:
+    """Name the VMs whose moves did not end as planned, grouped by what became of them."""
     for status, wording in _SHORTFALLS.items():
         if names := [trip.name for trip in trips if trip.status is status]:
-            parts.append(wording.format(some_of(names)))
-    return "; ".join(parts)
+            yield wording.format(some_of(names))
 
 
 def _summarize_turns(checklist: Checklist, took: str) -> str:
-    """Give only the figures. The operation's own last line has the nodes, of earlier runs too."""
+    """Sum up an operation on nodes by its duration and migrations. Its own last line names the
+    nodes, of earlier runs too."""
     trips = [each for each in checklist.log if isinstance(each, Trip)]
     live = [trip for trip in trips if trip.status is Status.DONE and trip.was_live]
     migrations = "migration" if len(live) == 1 else "migrations"
@@ -45,6 +56,7 @@ def _summarize_turns(checklist: Checklist, took: str) -> str:
 
 
 def _describe_pause(live: list[Trip]) -> str:
+    """Return the clause about the longest pause; empty unless all pauses are known."""
     pauses_ms = [trip.result.pause_ms if trip.result else None for trip in live]
     if not pauses_ms or None in pauses_ms:
         return ""  # The one that is not known may be the longest.

@@ -31,6 +31,8 @@ _RESCUING = (Stage.GUARDING, Stage.ABORTING)
 
 
 class Checklist(Struct, frozen=True, kw_only=True):
+    """The progress of an operation, with a line for each node or VM."""
+
     nodes: tuple[Item, ...] = ()
     vms: tuple[Trip, ...] = ()
     """If there are nodes, only those of the present step."""
@@ -43,6 +45,7 @@ class Checklist(Struct, frozen=True, kw_only=True):
     log: tuple[Item, ...] = ()
     """Each line as it ended, and each step of a node. It only grows."""
     may_stop: tuple[str, ...] = ()
+    """The guests whose stop or restart is confirmed."""
     began_at: float = 0.0
     turn: str = ""
     """The node whose turn it is."""
@@ -89,7 +92,7 @@ def is_notice(progress: Progress) -> bool:
 
 
 def advance(checklist: Checklist, progress: Progress, cluster: Cluster) -> Checklist:
-    """Take a report of the operation into account."""
+    """Return the checklist, updated with a report of the operation."""
     if progress.is_output:
         return replace(checklist, output=(*checklist.output, progress.text)[-_OUTPUT_LINES:])
     if progress.is_note:
@@ -106,7 +109,7 @@ def advance(checklist: Checklist, progress: Progress, cluster: Cluster) -> Check
 
 
 def observe(checklist: Checklist, cluster: Cluster) -> Checklist:
-    """Take a state of the cluster into account."""
+    """Return the checklist with the VMs' lines updated from a cluster state."""
     return _put_trips(checklist, (observe_trip(trip, cluster) for trip in checklist.vms))
 
 
@@ -125,6 +128,7 @@ def close(checklist: Checklist, cluster: Cluster, *, has_failed: bool) -> Checkl
 
 
 def _describe_step(progress: Progress) -> str:
+    """Return the text for `Checklist.step`; empty if the report is routine or shown elsewhere."""
     if progress.is_command:
         return "cleaning up" if progress.stage is Stage.CLEARING else ""
     is_on_its_line = progress.migration or progress.is_detail or progress.stage is Stage.DONE
@@ -139,6 +143,7 @@ def _find_arrival(progress: Progress) -> str | None:
 
 
 def _advance_vm(checklist: Checklist, progress: Progress, vm: VM, cluster: Cluster) -> Checklist:
+    """Update a VM's line from a report. Add a line if the VM migrates without being planned."""
     trip = next((each for each in checklist.vms if each.name == vm.id), None)
     if trip is None:
         unplanned = progress.migration or progress.result
@@ -159,6 +164,7 @@ def _advance_vm(checklist: Checklist, progress: Progress, vm: VM, cluster: Clust
 def _take_step(
     checklist: Checklist, progress: Progress, step: TurnStep, cluster: Cluster
 ) -> Checklist:
+    """Show the next step of a node's turn: update its line, and replace the lines of the VMs."""
     checklist = _close_trips(checklist, cluster)
     trips = _plan_trips(checklist, step.targets, cluster)
     checklist = replace(checklist, vms=trips, step="")
@@ -182,11 +188,13 @@ def _without_name(text: str, node: str) -> str:
 def _plan_trips(
     checklist: Checklist, targets: Mapping[str, str | None], cluster: Cluster
 ) -> tuple[Trip, ...]:
+    """Return a new line for each of these VMs that is not on its target yet."""
     vms = [vm for vm in map(cluster.vm, targets) if vm and vm.node != targets[vm.id]]
     return tuple(plan_trip(vm, targets[vm.id], may_stop=vm.id in checklist.may_stop) for vm in vms)
 
 
 def _close_trips(checklist: Checklist, cluster: Cluster) -> Checklist:
+    """Give each VM's line its last state, and log the unfinished ones too."""
     checklist = _put_trips(checklist, (close_trip(trip, cluster) for trip in checklist.vms))
     unfinished = (trip for trip in checklist.vms if not trip.status.has_ended)
     return replace(checklist, log=(*checklist.log, *unfinished))
@@ -206,5 +214,6 @@ def _put_trips(checklist: Checklist, trips: Iterable[Trip]) -> Checklist:
 
 
 def _put_node(checklist: Checklist, node: Item) -> Checklist:
+    """Replace or add the line of a node, and log it."""
     by_name = {each.name: each for each in checklist.nodes} | {node.name: node}
     return replace(checklist, nodes=tuple(by_name.values()), log=(*checklist.log, node))

@@ -18,20 +18,24 @@ class Trip(Item, frozen=True):
     calls: tuple[Call, ...] = ()
     """The VM's history at the beginning, which tells a restart from a live migration."""
     may_stop: bool = False
+    """Whether the operator has confirmed a stop or restart of the guest."""
     has_begun: bool = False
+    """Whether its migration was seen to begin."""
     was_live: bool = False
+    """Whether it has arrived without a restart."""
     result: MigrationResult | None = None
 
 
 def plan_trip(vm: VM, target: str | None, *, may_stop: bool) -> Trip:
+    """Return the line of a VM that has not left its node yet."""
     return Trip(vm.id, source=vm.node, target=target, calls=calls(vm), may_stop=may_stop)
 
 
 def follow(trip: Trip, migration: Migration) -> Trip:
     """Return the line of a VM that migrates, or that Pacemaker has queued."""
     if migration.phase is Phase.WAITING:
-        return _mark(trip, Status.WAITING, "waiting")
-    active = _mark(trip, Status.ACTIVE, migration.activity)
+        return _with_status(trip, Status.WAITING, "waiting")
+    active = _with_status(trip, Status.ACTIVE, migration.activity)
     target = migration.target or trip.target
     return replace(active, target=target, migration=migration, has_begun=True)
 
@@ -40,13 +44,13 @@ def arrive(trip: Trip, vm: VM, node: str, result: MigrationResult | None) -> Tri
     """Return the line of a VM that has reached this node."""
     was_restarted = was_started(trip.calls, vm)
     if was_restarted and not trip.may_stop:
-        return _mark(trip, Status.FAILED, f"was restarted, and is on {node}")
+        return _with_status(trip, Status.FAILED, f"was restarted, and is on {node}")
     if node == trip.source:
-        return _mark(trip, Status.UNDONE, f"is back on {node}")
+        return _with_status(trip, Status.UNDONE, f"is back on {node}")
     trip = replace(trip, target=node, result=result or trip.result, was_live=not was_restarted)
     if was_restarted:
-        return _mark(trip, Status.DONE, "restarted, as confirmed")
-    return _mark(trip, Status.DONE, trip.result.figures if trip.result else "moved live")
+        return _with_status(trip, Status.DONE, "restarted, as confirmed")
+    return _with_status(trip, Status.DONE, trip.result.figures if trip.result else "moved live")
 
 
 def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
@@ -58,14 +62,14 @@ def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
     if migration := cluster.migration(vm.id):
         return follow(trip, migration)
     if vm.state not in _AT_REST or vm.node is None:
-        return _mark(trip, Status.ACTIVE, _describe(vm))
+        return _with_status(trip, Status.ACTIVE, _describe_state(vm))
     if vm.node == trip.source:
         has_turned_back = trip.status is Status.ACTIVE
-        return _mark(trip, Status.WAITING, _describe(vm)) if has_turned_back else trip
+        return _with_status(trip, Status.WAITING, _describe_state(vm)) if has_turned_back else trip
     if trip.may_stop and was_started(trip.calls, vm):
         return arrive(trip, vm, vm.node, None)
     # Only the operation can say that it went well.
-    return _mark(trip, Status.ACTIVE, "checking its arrival")
+    return _with_status(trip, Status.ACTIVE, "checking its arrival")
 
 
 def close_trip(trip: Trip, cluster: Cluster) -> Trip:
@@ -73,31 +77,42 @@ def close_trip(trip: Trip, cluster: Cluster) -> Trip:
     vm = cluster.vm(trip.name)
     if vm is None or cluster.stale_pacemaker() is not None:
         is_known = trip.status.has_ended
-        return trip if is_known else _mark(trip, Status.UNKNOWN, "its state is not known")
+        return trip if is_known else _with_status(trip, Status.UNKNOWN, "its state is not known")
     if migration := cluster.migration(vm.id):
         is_queued = migration.phase is Phase.WAITING
-        return _mark(trip, Status.ACTIVE, "queued in Pacemaker" if is_queued else "still migrating")
+        return _with_status(
+            trip, Status.ACTIVE, "queued in Pacemaker" if is_queued else "still migrating"
+        )
     if vm.state not in _AT_REST or vm.node is None:
         return _close_without_guest(trip, vm)
     if vm.node != trip.source or trip.status.has_ended or was_started(trip.calls, vm):
         return arrive(trip, vm, vm.node, None)
     if trip.has_begun:
-        return _mark(trip, Status.FAILED, f"did not arrive, and {_describe(vm)}")
-    return _mark(trip, Status.UNDONE, f"still on {vm.node}")
+        return _with_status(trip, Status.FAILED, f"did not arrive, and {_describe_state(vm)}")
+    return _with_status(trip, Status.UNDONE, f"still on {vm.node}")
 
 
 def _close_without_guest(trip: Trip, vm: VM) -> Trip:
+    """Return the last line of a VM that is neither migrating nor at rest on a node."""
     if vm.state is VMState.STOPPED and trip.may_stop and trip.target is None:
-        return _mark(trip, Status.DONE, "stopped, as confirmed")
+        return _with_status(trip, Status.DONE, "stopped, as confirmed")
     if vm.is_disabled:  # Somebody wants it off, which is no fault of its move.
-        return trip if trip.status is Status.DONE else _mark(trip, Status.UNDONE, _describe(vm))
+        return (
+            trip
+            if trip.status is Status.DONE
+            else _with_status(trip, Status.UNDONE, _describe_state(vm))
+        )
     is_restarting = vm.state in (VMState.STOPPING, VMState.STARTING) and trip.may_stop
-    return _mark(trip, Status.ACTIVE if is_restarting else Status.FAILED, _describe(vm))
+    return _with_status(
+        trip, Status.ACTIVE if is_restarting else Status.FAILED, _describe_state(vm)
+    )
 
 
-def _mark(trip: Trip, status: Status, text: str) -> Trip:
+def _with_status(trip: Trip, status: Status, text: str) -> Trip:
+    """Return the line with this status and text, and without a migration's progress."""
     return replace(trip, status=status, text=text, migration=None)
 
 
-def _describe(vm: VM) -> str:
+def _describe_state(vm: VM) -> str:
+    """Describe the VM's state without its name, with which its line already begins."""
     return standing_text(vm).removeprefix(f"{vm.id} ")
