@@ -30,6 +30,8 @@ _MOST_ROUNDS = 4
 
 
 class Bystanders(Struct, frozen=True):
+    """The resources to hold during a probe, and what the holds cannot prevent."""
+
     holds: tuple[Hold, ...]
     actions: tuple[Action, ...]
     """What Pacemaker does in spite of the holds."""
@@ -53,18 +55,20 @@ async def find_bystanders(
     actions = await predict_side_effects(backend, commands_with(holds))
     lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
     for _ in range(_MOST_ROUNDS):
-        due = (a.resource for a in actions if holds_migrations and a.kind is ActionKind.MIGRATE)
-        names = _disturbed(cluster, actions, lasting).union(due) - {resource}
+        names = _find_disturbed(cluster, actions, lasting)
+        if holds_migrations:
+            names |= {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
+        names.discard(resource)
         needed = filter(None, (plan_hold(cluster, name) for name in sorted(names)))
         more = tuple(dict.fromkeys((*holds, *needed)))
         if more == holds or (most is not None and len(more) > most):
             break
         holds = more
         actions = await predict_side_effects(backend, commands_with(holds))
-    return Bystanders(holds, actions, bool(_disturbed(cluster, actions, lasting)))
+    return Bystanders(holds, actions, bool(_find_disturbed(cluster, actions, lasting)))
 
 
-def _disturbed(
+def _find_disturbed(
     cluster: Cluster, actions: Collection[Action], lasting: Iterable[Action]
 ) -> set[str]:
     """Return the resources with an action that the end state does not call for, and the VMs whose
@@ -82,6 +86,7 @@ def plan_hold(cluster: Cluster, name: str) -> Hold | None:
         migration = cluster.migration(name)
         trip = (migration.source, migration.target) if migration else None
         return Hold(name, vm.own_maintenance, trip)
+    # A member of a clone or bundle is held through the outermost one.
     resource = outer = cluster.resource(name)
     while outer is not None:
         if outer.kind in (ResourceKind.CLONE, ResourceKind.BUNDLE):
@@ -97,11 +102,14 @@ def is_active(cluster: Cluster, name: str) -> bool:
     lost = {node.name for node in cluster.nodes if node.state in LOST}
     if (vm := cluster.vm(name)) is not None:
         return bool(vm.nodes) and lost.isdisjoint(vm.nodes)
-    members = (each for each in cluster.resources if name in (each.id, each.parent))
-    return any(
-        {*dict(each.roles)} - lost or (each.id != name and is_active(cluster, each.id))
-        for each in members
-    )
+    for each in cluster.resources:
+        if name not in (each.id, each.parent):
+            continue
+        if any(node not in lost for node, _ in each.roles):
+            return True
+        if each.id != name and is_active(cluster, each.id):
+            return True  # It has members of its own, like a cloned group.
+    return False
 
 
 async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
@@ -134,5 +142,6 @@ async def warn_of_stopped_storage(
 
 
 def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    """Return for each VM the primitives that depend on it in this CIB."""
     dependents = read_shared(cib).dependents
     return {vm: dependents.get(vm, ()) for vm in vms}

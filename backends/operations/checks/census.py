@@ -29,11 +29,12 @@ class Census(Struct, frozen=True):
     gaps: Mapping[str, Unchecked]
 
     def nodes_of(self, vm: VM) -> tuple[str, ...]:
+        """Return the nodes that have listed this VM's guest as running."""
         return tuple(node for node, names in self.domains.items() if (vm.domain or vm.id) in names)
 
 
 async def take_census(backend: Backend, nodes: Iterable[str]) -> Census:
-    """Ask these nodes, and those that are late a second time."""
+    """Ask these nodes which guests they run. A node that is late is asked a second time."""
     answers = dict(await backend.examine(dict.fromkeys(nodes, (DOMAINS, PROCESSES))))
     late = [node for node, facts in answers.items() if _is_late(facts)]
     answers |= await backend.examine(dict.fromkeys(late, (DOMAINS, PROCESSES)))
@@ -50,7 +51,8 @@ async def take_census(backend: Backend, nodes: Iterable[str]) -> Census:
 
 
 async def take_quick_census(backend: Backend, nodes: Iterable[str]) -> Census:
-    """Ask the open connections to libvirt, and probe only the nodes that do not answer there."""
+    """List the running guests over the open connections to libvirt. Probe only the nodes that do
+    not answer there."""
     names = [*nodes]
     answers = dict(zip(names, await asyncio.gather(*map(backend.list_domains, names)), strict=True))
     told = {node: domains for node, domains in answers.items() if domains is not None}
@@ -61,6 +63,7 @@ async def take_quick_census(backend: Backend, nodes: Iterable[str]) -> Census:
 
 
 def _is_late(facts: Facts) -> bool:
+    """Return whether a node's guests are unknown for lack of an answer, so a retry may help."""
     results = (facts.outputs.get(probe.name, NO_ANSWER) for probe in (DOMAINS, PROCESSES))
     is_final = facts.denied or all(result.answered for result in results)
     return not is_final and list_guests(facts) is None

@@ -9,9 +9,11 @@ from backends.model.findings import NO_ANSWER, Facts, Probe
 INACTIVE, LIVE, _FILE = "definition", "guest xml", "definition file"
 _READ = '[ -e "$1" ] || [ -L "$1" ] || exit 3; cat -- "$1"'
 NO_FILE = 3
+"""The exit status of `file_probe` if the file does not exist."""
 
 
 def dump_probes(domain: str) -> tuple[Probe, Probe]:
+    """Return the probes that read a domain's stored definition and its live XML."""
     words = ("--security-info", "--domain", domain)
     return (
         Probe.of(INACTIVE, *VIRSH, "dumpxml", "--inactive", *words),
@@ -20,6 +22,7 @@ def dump_probes(domain: str) -> tuple[Probe, Probe]:
 
 
 def file_probe(path: str) -> Probe:
+    """Return the probe that reads a VM's config file."""
     return Probe.of(_FILE, "sh", "-c", _READ, "vmferry", path)
 
 
@@ -32,6 +35,7 @@ def require_output(facts: Facts, domain: str, probe: str) -> str:
 
 
 def lacks_file(facts: Facts) -> bool:
+    """Return whether `file_probe` has shown that the config file does not exist."""
     return facts.outputs.get(_FILE, NO_ANSWER).exit_status == NO_FILE
 
 

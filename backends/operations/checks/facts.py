@@ -29,7 +29,7 @@ from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import Start
 from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
-from backends.operations.checks.second_instances import rule_out_copies
+from backends.operations.checks.second_instances import rule_out_second_instances
 from backends.operations.progress import Progress, ProgressCallback, Stage
 
 
@@ -41,11 +41,14 @@ class Judgement(Struct, frozen=True):
     report: Report = Report(())
     """The doctor's findings, up to date for these actions."""
     refusal: str | None = None
+    """Why the commands must not be sent."""
     warnings: tuple[str, ...] = ()
     not_checked: tuple[Unchecked, ...] = ()
+    """The questions that the nodes have not answered."""
 
     @property
     def needs_consent(self) -> bool:
+        """Whether the operation may go on only with `--allow-unchecked`."""
         return any(each.needs_consent for each in self.not_checked)
 
 
@@ -66,12 +69,12 @@ async def judge_actions(
     probed = {resource for resource, _ in probed_by(commands)}
     try:
         _require_in_place(backend.cluster, (move for move in moves if move.resource not in probed))
-        warnings, doubts = await rule_out_copies(backend, commands, actions)
+        warnings, doubts = await rule_out_second_instances(backend, commands, actions)
     except Refused as error:
         return replace(judgement, refusal=str(error))
     if (fenced := why_start_fences(backend.cluster, actions)) is not None:
         return replace(judgement, refusal=fenced)
-    doubts += await _check_starts(backend, actions)
+    doubts += await _find_stale_starts(backend, actions)
     if moves:
         report = await _update_report(backend, moves, report, is_fresh=is_fresh, in_turns=in_turns)
     losses = filter(None, (why_data_is_lost(report, move) for move in moves))
@@ -87,10 +90,11 @@ async def judge_actions(
 async def confirm_facts(
     backend: Backend, judgement: Judgement, *, allow_unchecked: bool = False
 ) -> None:
-    """Ask again where the guests run. Raises `Refused`."""
-    _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
+    """Repeat a plan's checks for second instances and stale data, just before it is carried out.
+    Raises `Refused`."""
+    _, doubts = await rule_out_second_instances(backend, judgement.commands, judgement.actions)
     if not allow_unchecked:
-        doubts += await _check_starts(backend, judgement.actions)
+        doubts += await _find_stale_starts(backend, judgement.actions)
         require_checked((*judgement.not_checked, *doubts))
 
 
@@ -139,13 +143,13 @@ async def find_busy(backend: Backend, actions: Iterable[Action]) -> dict[str, Gu
     for move in moves:
         faults = failures(report, move)
         if faults and are_running_jobs(faults):
-            busy[move.resource] = _refuse_busy(move.resource, faults[0])
+            busy[move.resource] = _make_busy_error(move.resource, faults[0])
     return busy
 
 
 async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> None:
     """Raise `Refused` if a stopped VM would start on a replica that may be stale."""
-    require_checked(await _check_starts(backend, actions))
+    require_checked(await _find_stale_starts(backend, actions))
 
 
 def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
@@ -154,21 +158,26 @@ def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...
     The recovery from a lost node is none: nothing can be asked there, and nothing kept.
     """
     lost = {node.name for node in cluster.nodes if node.state in LOST}
-    return tuple(
-        replace(action, source=source)
-        for action in actions
-        if action.target and not action.is_blocked and (vm := cluster.vm(action.resource))
-        if (source := action.source or vm.node) not in (None, action.target, *lost)
-    )
+    moves = []
+    for action in actions:
+        vm = cluster.vm(action.resource)
+        if vm is None or not action.target or action.is_blocked:
+            continue
+        source = action.source or vm.node
+        if source is not None and source != action.target and source not in lost:
+            moves.append(replace(action, source=source))
+    return tuple(moves)
 
 
-async def _check_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Unchecked, ...]:
-    targets = {
-        vm.id: action.target
-        for action in actions
-        if action.revives and action.target and (vm := backend.cluster.vm(action.resource))
-        if vm.node is None and last_stopped_on(vm) != action.target
-    }
+async def _find_stale_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Unchecked, ...]:
+    """Return a doubt for each stopped VM that may not find its newest data where it starts."""
+    targets = {}
+    for action in actions:
+        vm = backend.cluster.vm(action.resource)
+        if vm is None or not action.revives or not action.target:
+            continue
+        if vm.node is None and last_stopped_on(vm) != action.target:
+            targets[vm.id] = action.target
     if not targets:
         return ()
     # Imported here, so that the board appears before the doctor is loaded.
@@ -208,18 +217,21 @@ async def _require_no_hung_libvirt(backend: Backend, moves: Sequence[Action]) ->
     """Raise `Refused` for a hung libvirt, which may only have been slow when the plan was made."""
     names = find_acting_nodes(backend.cluster, moves)
     cluster = await backend.wait_for_libvirt(names)
-    for name in (n.name for n in cluster.nodes if n.name in names and n.hypervisor.is_hung):
-        why = f"{why_no_libvirt(cluster, name)}: the migration would fail"
-        raise Refused(f"{why}. {advise_on_libvirt(cluster, name)}")
+    for node in cluster.nodes:
+        if node.name in names and node.hypervisor.is_hung:
+            why = f"{why_no_libvirt(cluster, node.name)}: the migration would fail"
+            raise Refused(f"{why}. {advise_on_libvirt(cluster, node.name)}")
 
 
 def _require_in_place(cluster: Cluster, moves: Iterable[Action]) -> None:
+    """Raise `Refused` if libvirt has found a moving guest elsewhere than Pacemaker has it."""
     for move in moves:
         if (vm := cluster.vm(move.resource)) is not None and vm.found_on:
             raise Refused(describe_sighting(vm), fix=advise_on_sighting(cluster, vm))
 
 
 def require_checked(doubts: Iterable[Unchecked]) -> None:
+    """Raise `Refused` if a guest's data depends on one of these unanswered questions."""
     if grave := dict.fromkeys(str(each) for each in doubts if each.needs_consent):
         raise Refused(
             f"a guest's data depends on what was not checked: {'; '.join(grave)}",
@@ -228,25 +240,30 @@ def require_checked(doubts: Iterable[Unchecked]) -> None:
 
 
 def _require_no_fault(report: Report, move: Action, *, needs_room: bool) -> None:
+    """Raise `MoveRefused` if the report shows that this migration would fail, or `GuestBusy` if it
+    only has to wait for a job. A lack of memory counts only with `needs_room`."""
     vm = move.resource
     faults = [each for each in failures(report, move) if each.topic is not Topic.MEMORY]
     if needs_room:
-        of_memory = (each for each in report.affecting(vm) if each.topic is Topic.MEMORY)
-        faults += (each for each in of_memory if each.state in (State.WRONG, State.WARNING))
-    if faults:
-        fault = faults[0]
-        where = f" on {fault.node}" if fault.node else ""
-        fixes = [line for fix in report.fixes(fault) for line in fix.lines]
-        if are_running_jobs(faults):
-            raise _refuse_busy(vm, fault)
-        raise MoveRefused(
-            vm,
-            f"the migration of {vm} to {move.target} would fail: {fault.seen}{where}; {fault.why}",
-            fix=fixes[0] if len(fixes) == 1 else f"see `vmferry doctor --vm {vm}`",
-        )
+        for each in report.affecting(vm):
+            if each.topic is Topic.MEMORY and each.state in (State.WRONG, State.WARNING):
+                faults.append(each)
+    if not faults:
+        return
+    fault = faults[0]
+    if are_running_jobs(faults):
+        raise _make_busy_error(vm, fault)
+    where = f" on {fault.node}" if fault.node else ""
+    fixes = [line for fix in report.fixes(fault) for line in fix.lines]
+    raise MoveRefused(
+        vm,
+        f"the migration of {vm} to {move.target} would fail: {fault.seen}{where}; {fault.why}",
+        fix=fixes[0] if len(fixes) == 1 else f"see `vmferry doctor --vm {vm}`",
+    )
 
 
-def _refuse_busy(vm: str, job: Finding) -> GuestBusy:
+def _make_busy_error(vm: str, job: Finding) -> GuestBusy:
+    """Return the refusal of a migration that has to wait for a job, such as a backup."""
     what = f"{vm} cannot migrate while {job.seen}"
     return GuestBusy(vm, what, fix="wait for it to end, then try again")
 

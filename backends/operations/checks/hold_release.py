@@ -34,6 +34,7 @@ class Guard(Struct, frozen=True):
 
     vm: str
     source: str | None
+    """The node that its migration was leaving."""
     last_node: str | None
     """Where the guest has run last, if that is known."""
     must_stay: bool
@@ -45,9 +46,11 @@ class Release(Struct, frozen=True):
 
     holds: Sequence[Hold]
     stoppable: Collection[str] = ()
+    """The guests that may stop."""
     unchecked: Collection[str] = ()
     """The VMs that may start or move without an answer about their data."""
     guard: Guard | None = None
+    """Set if one of the holds is that of a rescued VM itself."""
     source: str | None = None
     """The node that the VM for whose sake the holds were set is leaving."""
     edits: Sequence[Command] = ()
@@ -55,6 +58,8 @@ class Release(Struct, frozen=True):
 
 
 class Evidence(Struct, frozen=True):
+    """What the scheduler and the nodes say about the end of some holds."""
+
     actions: tuple[Action, ...]
     """What Pacemaker would do because of the release."""
     diverted: tuple[Action, ...] = ()
@@ -66,12 +71,21 @@ class Evidence(Struct, frozen=True):
     overlooked: str | None = None
     """Why the start of the guarded VM may be a second one."""
 
+    @property
+    def all_actions(self) -> tuple[Action, ...]:
+        """The actions that the release causes, and those that it diverts."""
+        return (*self.actions, *self.diverted)
+
 
 class Go(Struct, frozen=True):
+    """The verdict that the holds may end, with what Pacemaker will then do."""
+
     actions: tuple[Action, ...]
 
 
 class Keep(Struct, frozen=True):
+    """The verdict that the holds must stay."""
+
     why: str
     """Continues "Pacemaker would"."""
     may_pass: bool
@@ -87,26 +101,70 @@ def judge_release(release: Release, cluster: Cluster, evidence: Evidence) -> Go 
 
 
 def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> Iterator[str]:
-    guard, actions = release.guard, (*evidence.actions, *evidence.diverted)
-    probed = {r.resource for r in cluster.records if r.maintenance and r.cause == r.resource}
-    is_failover = guard is None and all(
-        hold.resource not in probed and prevents_failover(cluster, hold.resource, release.source)
-        for hold in release.holds
-    )
+    """Yield each reason to keep the holds, in words that continue "Pacemaker would"."""
+    guard, actions = release.guard, evidence.all_actions
+    is_failover = _is_failover(release, cluster)
     if guard and evidence.overlooked is not None:
         yield f"start {guard.vm}, although {evidence.overlooked}"
-    yield from _list_unfenced(cluster, actions)
-    if guard and (vm := cluster.vm(guard.vm)) and vm.node is not None and not vm.is_disabled:
-        own = [action for action in actions if action.resource == vm.id]
-        if own and (guard.must_stay or any(each.kind is not ActionKind.MIGRATE for each in own)):
-            yield " and ".join(map(str, own))
-    stopped = [vm for vm in stopped_guests(cluster, actions) if not (guard and vm == guard.vm)]
+    yield from _object_for_surviving_guests(cluster, actions)
+
+    stopped = list(stopped_guests(cluster, actions))
+    if guard:
+        yield from _object_for_guarded_vm(guard, cluster, actions)
+        stopped = [vm for vm in stopped if vm != guard.vm]
     if not is_failover:
-        for record in _list_needed(cluster, release.holds):
-            yield f"stop {record.resource}, since {record.cause} is blocked"
-        caused = {*stopped_guests(cluster, evidence.actions)} - {*release.stoppable}
-        if names := ", ".join(vm for vm in stopped if vm in caused):
-            yield f"stop {names}, which was not confirmed"
+        yield from _object_to_stops(release, cluster, evidence, stopped)
+    yield from _object_to_failing_actions(cluster, evidence, stopped)
+
+    if is_failover:
+        return  # Pacemaker would have made these starts without the hold, too.
+    for start, doubt in evidence.start_doubts:
+        if guard is None or not _has_no_newer_data(cluster, guard, start):
+            yield f"{start}, and {doubt}"
+
+
+def _is_failover(release: Release, cluster: Cluster) -> bool:
+    """Return whether each hold is for another VM's sake, and now only delays a failover."""
+    if release.guard is not None:
+        return False
+    guarded = {r.resource for r in cluster.records if r.maintenance and r.cause == r.resource}
+    return all(
+        hold.resource not in guarded and prevents_failover(cluster, hold.resource, release.source)
+        for hold in release.holds
+    )
+
+
+def _object_for_guarded_vm(
+    guard: Guard, cluster: Cluster, actions: Sequence[Action]
+) -> Iterator[str]:
+    """Name the actions that would interrupt the guarded VM, or repeat its aborted migration."""
+    vm = cluster.vm(guard.vm)
+    if vm is None or vm.node is None:
+        return  # There is no guest to interrupt.
+    if vm.is_disabled:
+        return  # A colleague has ordered its stop.
+    own = [action for action in actions if action.resource == vm.id]
+    only_migrates = all(each.kind is ActionKind.MIGRATE for each in own)
+    if own and (guard.must_stay or not only_migrates):
+        yield " and ".join(map(str, own))
+
+
+def _object_to_stops(
+    release: Release, cluster: Cluster, evidence: Evidence, stopped: Sequence[str]
+) -> Iterator[str]:
+    """Name the stops of a blocked VM's dependents, and the stops of guests without consent."""
+    for record in _list_needed_holds(cluster, release.holds):
+        yield f"stop {record.resource}, since {record.cause} is blocked"
+    unconfirmed = set(stopped_guests(cluster, evidence.actions)) - set(release.stoppable)
+    if names := ", ".join(vm for vm in stopped if vm in unconfirmed):
+        yield f"stop {names}, which was not confirmed"
+
+
+def _object_to_failing_actions(
+    cluster: Cluster, evidence: Evidence, stopped: Sequence[str]
+) -> Iterator[str]:
+    """Name the actions that would get a node fenced, and the moves that would fail or lose data."""
+    actions = evidence.all_actions
     if why := why_fenced(cluster, stopped) or why_start_fences(cluster, actions):
         yield f"act, although {why}"
     for action in actions:
@@ -114,12 +172,9 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
             yield f"{action}, and {why}"
     if evidence.move_fault is not None:
         yield f"{find_moves(cluster, actions)[0]}, and {evidence.move_fault}"
-    for start, doubt in evidence.start_doubts:
-        if not (is_failover or (guard and _has_no_newer_data(cluster, guard, start))):
-            yield f"{start}, and {doubt}"
 
 
-def _list_unfenced(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
+def _object_for_surviving_guests(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
     """Name the actions that would harm a held guest which has outlived Pacemaker on its node."""
     for action in actions:
         node, vm = cluster.node(action.resource), cluster.vm(action.resource)
@@ -137,7 +192,7 @@ def prevents_failover(cluster: Cluster, resource: str, source: str | None) -> bo
     return is_source_gone or (bool(lost) and not is_active(cluster, resource))
 
 
-def _list_needed(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Record]:
+def _list_needed_holds(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Record]:
     """Yield the records of running dependents whose VM is blocked, and not being rescued."""
     names = {hold.resource for hold in holds if is_active(cluster, hold.resource)}
     for record in cluster.records:
@@ -160,12 +215,13 @@ def list_held(records: Iterable[Record]) -> list[Hold]:
 
 
 async def examine_release(backend: Backend, release: Release) -> Go | Keep:
-    """Ask the scheduler, then the nodes, and judge. Raises what `Backend.simulate` raises."""
+    """Decide whether holds may end, after asking the scheduler and then the nodes. Raises what
+    `Backend.simulate` raises."""
     edits = [*(hold.end for hold in release.holds), *release.edits]
     # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
     disabled = (vm.id for vm in backend.cluster.vms if vm.is_disabled and vm.nodes)
     enabling = [resource_commands.set_meta(name, "target-role", "Started") for name in disabled]
-    actions = await _predict(backend, release, [*enabling, *edits])
+    actions = await _predict_actions(backend, release, [*enabling, *edits])
     evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
     acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))
     verdict = judge_release(release, await backend.wait_for_libvirt(acting), evidence)
@@ -175,11 +231,11 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
         evidence = await _ask_nodes(backend, release, evidence)
         verdict = judge_release(release, backend.cluster, evidence)
     if enabling and isinstance(verdict, Go):
-        return Go(await _predict(backend, release, edits))
+        return Go(await _predict_actions(backend, release, edits))
     return verdict
 
 
-async def _predict(
+async def _predict_actions(
     backend: Backend, release: Release, edits: Sequence[Command]
 ) -> tuple[Action, ...]:
     """Return the side effects, and for a guarded VM also the actions that are due anyway."""
@@ -193,30 +249,42 @@ async def _predict(
 
 
 async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> Evidence:
-    """Add what the nodes say of the moves and starts. A migration may be tried although it is
-    likely to fail, if the failure would only block the VM."""
-    cluster, actions = backend.cluster, (*evidence.actions, *evidence.diverted)
+    """Return the evidence with what the nodes say of its moves and starts."""
+    cluster, actions = backend.cluster, evidence.all_actions
     guarded = cluster.vm(release.guard.vm) if release.guard else None
     if guarded and any(each.revives and each.resource == guarded.id for each in actions):
         evidence = replace(evidence, overlooked=await why_overlooked(backend, guarded))
-    targets = {move.resource: move.target for move in find_moves(cluster, actions)}
-    live = {action.resource for action in actions if action.kind is ActionKind.MIGRATE}
-    tried = [vm.id for vm in cluster.vms if vm.blocks_on_failure or vm.id not in live]
-    try:
-        await require_live(
-            backend,
-            targets,
-            lambda _: None,
-            {*tried, *release.stoppable},
-            does_not_fit=targets,
-            unchecked=release.unchecked,
-        )
-    except Refused as error:
-        return replace(evidence, move_fault=error.what)
+    move_fault = await _find_move_fault(backend, cluster, release, actions)
+    if move_fault is not None:
+        return replace(evidence, move_fault=move_fault)
     doubts = []
-    for action in (each for each in actions if each.resource not in release.unchecked):
+    for action in actions:
+        if action.resource in release.unchecked:
+            continue
         try:
             await require_newest_data(backend, [action])
         except Refused as error:
             doubts.append((action, error.what))
     return replace(evidence, start_doubts=tuple(doubts))
+
+
+async def _find_move_fault(
+    backend: Backend, cluster: Cluster, release: Release, actions: Sequence[Action]
+) -> str | None:
+    """Return why the nodes object to a move among these actions, if they do."""
+    targets = {move.resource: move.target for move in find_moves(cluster, actions)}
+    live = {action.resource for action in actions if action.kind is ActionKind.MIGRATE}
+    # A migration that is likely to fail may be tried if the failure would only block the VM.
+    may_fail = [vm.id for vm in cluster.vms if vm.blocks_on_failure or vm.id not in live]
+    try:
+        await require_live(
+            backend,
+            targets,
+            lambda _: None,
+            {*may_fail, *release.stoppable},
+            does_not_fit=targets,
+            unchecked=release.unchecked,
+        )
+    except Refused as error:
+        return error.what
+    return None

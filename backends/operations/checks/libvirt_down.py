@@ -29,8 +29,7 @@ def why_target_is_fenced(
     stops, or would stop after a failed migration."""
     if any(node.unclean for node in cluster.nodes):
         return None  # Nothing may hold up a failover.
-    daemons = {each.id for each in cluster.resources if runs_libvirt(each)}
-    prepared = {each.target for each in actions if each.resource.partition(":")[0] in daemons}
+    prepared = _find_libvirt_starts(cluster, actions)
     for action in actions:
         vm, node = cluster.vm(action.resource), cluster.node(action.target or "")
         if vm is None or node is None or action.is_blocked:
@@ -41,8 +40,14 @@ def why_target_is_fenced(
         if is_migration and vm.id not in stopped:
             continue  # Its failure only blocks the VM.
         if _stop_fences(vm, node):
-            return _describe(cluster, "migration" if is_migration else "start", vm, node)
+            return _describe_fencing(cluster, "migration" if is_migration else "start", vm, node)
     return None
+
+
+def _find_libvirt_starts(cluster: Cluster, actions: Sequence[Action]) -> set[str | None]:
+    """Return the nodes on which these actions start libvirt as a cluster resource."""
+    daemons = {each.id for each in cluster.resources if runs_libvirt(each)}
+    return {each.target for each in actions if each.resource.partition(":")[0] in daemons}
 
 
 async def why_probe_fences(backend: Backend, commands: Sequence[Command]) -> str | None:
@@ -54,7 +59,7 @@ async def why_probe_fences(backend: Backend, commands: Sequence[Command]) -> str
             continue
         for vm in _list_monitored(cluster, commands, node.name):
             if _stop_fences(vm, node) and await _monitor_needs_libvirt(backend, vm, node):
-                return _describe(cluster, "monitor", vm, node)
+                return _describe_fencing(cluster, "monitor", vm, node)
     return None
 
 
@@ -78,18 +83,21 @@ def warn_of_unknown(cluster: Cluster, actions: Sequence[Action]) -> Iterator[str
 
 
 def _stop_fences(vm: VM, node: Node) -> bool:
+    """Return whether a stop of this VM would fail for lack of libvirt, and fence the node."""
     if node.state in LOST or node.hypervisor.lacks_virsh:
         return False
     return node.hypervisor.state is HypervisorState.DOWN and vm.stop_on_fail == "fence"
 
 
 def _list_monitored(cluster: Cluster, commands: Sequence[Command], node: str) -> list[VM]:
+    """Return the VMs that Pacemaker probes, or monitors again, on this node after the commands."""
     probed = {name for name, where in probed_by(commands) if where in (None, node)}
     released = set(find_released(cluster, commands))
     return [vm for vm in cluster.vms if vm.id in probed or (vm.id in released and vm.node == node)]
 
 
 async def _monitor_needs_libvirt(backend: Backend, vm: VM, node: Node) -> bool:
+    """Return whether the VM's monitor would fail on this node while libvirt does not work."""
     if node.hypervisor.is_hung:
         # The agent's virsh may hang too. A call on another domain often still returns, though.
         return node.name in vm.nodes
@@ -111,7 +119,8 @@ async def _monitor_needs_libvirt(backend: Backend, vm: VM, node: Node) -> bool:
     return node.name not in vm.nodes  # Where the guest runs, the agent has noted its emulator.
 
 
-def _describe(cluster: Cluster, step: str, vm: VM, node: Node) -> str:
+def _describe_fencing(cluster: Cluster, step: str, vm: VM, node: Node) -> str:
+    """Return the refusal of a step that would fail without libvirt and get the node fenced."""
     return (
         f"{why_no_libvirt(cluster, node.name)}: the {step} of {vm.id} would fail there, and "
         f"{node.name} would be fenced. {advise_on_libvirt(cluster, node.name)}"

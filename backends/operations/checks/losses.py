@@ -23,7 +23,9 @@ from backends.operations.checks.unmounts import find_killed_domains
 from backends.operations.states import require_vm
 
 WITHIN_S = 10.0
+"""How long the nodes may take to answer."""
 URGENT_WITHIN_S = 2.0
+"""The same before a rescue, which cannot wait."""
 _NO_REPORT = Report(())
 
 
@@ -43,10 +45,12 @@ class GuestLoss(Struct, frozen=True):
 
     @property
     def what(self) -> str:
+        """What is lost and when, in words."""
         return f"{self.lost} {self.when}".rstrip()
 
     @property
     def summary(self) -> str:
+        """The guest and its loss in a few words, without the reason."""
         return f"{self.guest} loses {self.what}"
 
     def __str__(self) -> str:
@@ -54,6 +58,8 @@ class GuestLoss(Struct, frozen=True):
 
 
 class Losses(Struct, frozen=True):
+    """What the nodes say about the stops, starts and moves of an operation."""
+
     known: tuple[GuestLoss, ...] = ()
     not_checked: tuple[Unchecked, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -91,7 +97,9 @@ async def find_losses(
     cluster, within_s = backend.cluster, backend.limit_s(within_s)
     killed = await find_killed_domains(backend, actions)
     trips = [*_list_stops(cluster, stopped, actions, restarting)]
-    stops = await _judge_stops(backend, trips, _find_unready(cluster, actions), last, within_s)
+    stops = await _judge_stops(
+        backend, trips, _find_unready_nodes(cluster, actions), last, within_s
+    )
     starts = await _judge_starts(backend, [*_list_starts(cluster, actions)], within_s)
     unmanaged = (
         GuestLoss(name, Loss(LossKind.KILLED), f"it has no resource, and {why}")
@@ -130,17 +138,19 @@ def _list_stops(
     restarting: Collection[str],
 ) -> Iterator[_Trip]:
     """Yield the guests that stop. One that has already ended has nothing more to lose."""
-    for vm in filter(None, map(cluster.vm, stopped)):
-        if vm.node and _is_up(cluster, vm.node) and not vm.missing:
-            own = [each for each in actions if each.resource == vm.id and not each.is_blocked]
-            targets = tuple(dict.fromkeys(each.target for each in own if each.target))
-            if not targets and vm.id in restarting:
-                targets = (vm.node,)
-            migrates = {each.kind for each in own} == {ActionKind.MIGRATE}
-            yield _Trip(vm.id, vm.node, targets, migrates)
+    for name in stopped:
+        vm = cluster.vm(name)
+        if vm is None or not vm.node or not _is_up(cluster, vm.node) or vm.missing:
+            continue
+        own = [each for each in actions if each.resource == vm.id and not each.is_blocked]
+        targets = tuple(dict.fromkeys(each.target for each in own if each.target))
+        if not targets and vm.id in restarting:
+            targets = (vm.node,)  # A later write starts it there.
+        migrates = {each.kind for each in own} == {ActionKind.MIGRATE}
+        yield _Trip(vm.id, vm.node, targets, migrates)
 
 
-def _find_unready(cluster: Cluster, actions: Sequence[Action]) -> set[str]:
+def _find_unready_nodes(cluster: Cluster, actions: Sequence[Action]) -> set[str]:
     """Return the nodes on which Pacemaker first starts what a guest may need, such as a mount."""
     nodes = set()
     for action in actions:
@@ -168,6 +178,7 @@ def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]
 
 
 def _is_up(cluster: Cluster, name: str) -> bool:
+    """Return whether the node exists and is not lost."""
     node = cluster.node(name)
     return node is not None and node.state not in LOST
 
@@ -184,7 +195,7 @@ def _judge_moves(
         for each in failures(report, move):
             impact = each.impact
             if impact.migration is Effect.HARMS and impact.lost and (is_live or impact.start_loses):
-                yield _convert(StateLoss(vm.id, impact.lost, each))
+                yield _to_guest_loss(StateLoss(vm.id, impact.lost, each))
 
 
 async def _judge_stops(
@@ -194,41 +205,70 @@ async def _judge_stops(
     last: Report,
     within_s: float,
 ) -> Losses:
+    """Find out what these guests lose when they stop, and whether they can start again.
+
+    `unready`: the nodes on which Pacemaker has yet to start what a guest may need.
+    """
     if not trips:
         return Losses()
+    report, failure = await _examine_stops(backend, trips, unready, within_s)
+    losses: list[StateLoss] = []
+    not_checked: list[Unchecked] = []
+    warnings: list[str] = []
+    for trip in trips:
+        losses += _list_losses(report, trip)
+        stop_doubt = _find_stop_doubt(report, trip, failure)
+        if stop_doubt is not None or _has_silent_target(report, trip):
+            losses += _list_losses(last, trip)  # Silence does not disprove an earlier finding.
+        if stop_doubt is not None:
+            not_checked.append(stop_doubt)
+        else:
+            not_checked += _list_unchecked_starts(report, trip)
+        warnings += _warn_of_next_start(report, trip)
+    refusal = _why_stop_fences(report, trips) or _describe_failing_starts(report.failing_starts)
+    return Losses(tuple(map(_to_guest_loss, losses)), tuple(not_checked), tuple(warnings), refusal)
+
+
+async def _examine_stops(
+    backend: Backend, trips: Sequence[_Trip], unready: Collection[str], within_s: float
+) -> tuple[Report, str | None]:
+    """Run the doctor's checks of these stops. Return its report, or an empty one and the reason."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.stops import PlannedStart, check_stops
 
-    starts = [
-        PlannedStart(trip.vm, node, is_ready=node == trip.source or node not in unready)
-        for trip in trips
-        if not trip.migrates
-        for node in trip.targets
-    ]
-    report, failure = _NO_REPORT, None
+    starts = []
+    for trip in trips:
+        if trip.migrates:
+            continue
+        for node in trip.targets:
+            is_ready = node == trip.source or node not in unready
+            starts.append(PlannedStart(trip.vm, node, is_ready=is_ready))
+    sources, targets = _map_sources(trips), _collect_targets(trips)
     try:
         async with asyncio.timeout(within_s):
-            report = await check_stops(backend, _homes(trips), _targets(trips), starts)
+            return await check_stops(backend, sources, targets, starts), None
     except (TimeoutError, VmferryError) as error:
-        failure = _describe_failure(error, within_s)
-    losses: list[StateLoss] = []
-    not_checked = []
-    for trip in trips:
-        losses += _list_losses(report, trip)
-        doubts = report.restart_doubts(trip.vm, trip.source)
-        at_targets = (report.restart_doubts(trip.vm, trip.source, to) for to in trip.targets)
-        if failure or doubts or any(map(_is_late, at_targets)):
-            losses += _list_losses(last, trip)
-        if failure or doubts:
-            # Silence never stands in the way of a plain stop, which may be an emergency.
-            needs_consent = bool(trip.targets and (failure or _is_late(doubts)))
-            what = f"what {trip.vm} loses when it stops"
-            not_checked.append(Unchecked(what, failure or doubts[0].seen, needs_consent))
-        else:
-            not_checked += _list_unchecked_starts(report, trip)
-    warnings = tuple(each for trip in trips for each in _warn_of_next_start(report, trip))
-    refusal = _why_stop_fences(report, trips) or _describe_failing_starts(report.failing_starts)
-    return Losses(tuple(map(_convert, losses)), tuple(not_checked), warnings, refusal)
+        return _NO_REPORT, _describe_failure(error, within_s)
+
+
+def _find_stop_doubt(report: Report, trip: _Trip, failure: str | None) -> Unchecked | None:
+    """Return why it is not known what a guest loses by its stop; `None` if that is known.
+    `failure`: why there is no report at all."""
+    what = f"what {trip.vm} loses when it stops"
+    # Silence never stands in the way of a plain stop, which may be an emergency.
+    starts_again = bool(trip.targets)
+    if failure:
+        return Unchecked(what, failure, needs_consent=starts_again)
+    if doubts := report.restart_doubts(trip.vm, trip.source):
+        return Unchecked(what, doubts[0].seen, needs_consent=starts_again and _lacks_answer(doubts))
+    return None
+
+
+def _has_silent_target(report: Report, trip: _Trip) -> bool:
+    """Return whether a check of the guest's start on one of its targets got no answer."""
+    return any(
+        _lacks_answer(report.restart_doubts(trip.vm, trip.source, node)) for node in trip.targets
+    )
 
 
 def _why_stop_fences(report: Report, trips: Sequence[_Trip]) -> str | None:
@@ -244,6 +284,7 @@ def _why_stop_fences(report: Report, trips: Sequence[_Trip]) -> str | None:
 
 
 def _list_unchecked_starts(report: Report, trip: _Trip) -> Iterator[Unchecked]:
+    """Yield a doubt for each target on which it is not known whether the guest can start."""
     for node in trip.targets:
         for doubt in report.restart_doubts(trip.vm, trip.source, node):
             if doubt.topic is Topic.RESOURCE and doubt.state is State.UNKNOWN:
@@ -251,6 +292,7 @@ def _list_unchecked_starts(report: Report, trip: _Trip) -> Iterator[Unchecked]:
 
 
 def _warn_of_next_start(report: Report, trip: _Trip) -> Iterator[str]:
+    """Warn if the guest differs from its definition, or may not start again on its own node."""
     for each in report.affecting(trip.vm):
         if each.code is Code.DRIFT and each.impact == HARMLESS:
             yield f"{trip.vm} differs from its definition: {each.seen}"
@@ -260,6 +302,7 @@ def _warn_of_next_start(report: Report, trip: _Trip) -> Iterator[str]:
 
 
 def _describe_failing_starts(reasons: Mapping[str, str]) -> str | None:
+    """Return the refusal for guests that could not start again. `reasons` has one for each VM."""
     if not reasons:
         return None
     faults = "; ".join(f"{vm} could not start again, since {why}" for vm, why in reasons.items())
@@ -267,49 +310,55 @@ def _describe_failing_starts(reasons: Mapping[str, str]) -> str | None:
 
 
 async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: float) -> Losses:
+    """Find out what state these stopped guests would lack on the nodes where they start."""
     if not trips:
         return Losses()
     from backends.doctor.stops import check_stopped
 
     try:
         async with asyncio.timeout(within_s):
-            report = await check_stopped(backend, _homes(trips), _targets(trips))
+            report = await check_stopped(backend, _map_sources(trips), _collect_targets(trips))
     except (TimeoutError, VmferryError) as error:
         why = _describe_failure(error, within_s)
         doubts = (Unchecked(f"what {each.vm} loses when it starts", why) for each in trips)
         return Losses(not_checked=tuple(doubts))
-    left_behind = (
-        _convert(loss)
-        for trip in trips
-        for loss in _list_losses(report, trip)
-        if loss.finding.impact.start is not Start.WORKS
-    )
+    left_behind = []
+    for trip in trips:
+        for loss in _list_losses(report, trip):
+            if loss.finding.impact.start is not Start.WORKS:
+                left_behind.append(_to_guest_loss(loss))
     return Losses(tuple(left_behind))
 
 
 def _list_losses(report: Report, trip: _Trip) -> Iterator[StateLoss]:
-    """Leave out stale replicas, for which `judge_actions` has stricter rules."""
+    """Yield what the report says that this guest loses. Stale replicas are left out, since
+    `judge_actions` has stricter rules for them."""
     for target in trip.targets or (None,):
         for loss in report.losses(trip.vm, trip.source, target):
             if not loss.finding.loses_data or loss.finding.code is Code.DISK_DIFFERS:
                 yield loss
 
 
-def _is_late(doubts: Sequence[Finding]) -> bool:
+def _lacks_answer(doubts: Sequence[Finding]) -> bool:
+    """Return whether one of these doubts is due to a node that did not answer."""
     return any(each.doubt is Doubt.NO_ANSWER for each in doubts)
 
 
-def _convert(loss: StateLoss) -> GuestLoss:
+def _to_guest_loss(loss: StateLoss) -> GuestLoss:
+    """Convert a loss that the doctor has found into the form that plans show."""
     return GuestLoss(loss.vm, loss.lost, loss.finding.seen.removeprefix(f"{loss.what}: "))
 
 
-def _homes(trips: Sequence[_Trip]) -> Mapping[str, str]:
+def _map_sources(trips: Sequence[_Trip]) -> Mapping[str, str]:
+    """Return for each VM the node on which it stops, or has stopped."""
     return {trip.vm: trip.source for trip in trips}
 
 
-def _targets(trips: Sequence[_Trip]) -> set[str]:
+def _collect_targets(trips: Sequence[_Trip]) -> set[str]:
+    """Return all nodes to which these guests go."""
     return {target for trip in trips for target in trip.targets}
 
 
 def _describe_failure(error: Exception, within_s: float) -> str:
+    """Say why the nodes could not be asked: an error, or a timeout."""
     return error.what if isinstance(error, VmferryError) else f"no answer within {within_s:g} s"

@@ -6,7 +6,7 @@ import re
 import shlex
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from weakref import WeakKeyDictionary
 
@@ -65,6 +65,7 @@ _MEASURED = 2
 """`VIR_DOMAIN_DIRTYRATE_MEASURED`"""
 
 SAMPLE_HOLDS_S = 30.0
+"""How long a measurement is reused."""
 _Key = tuple[str, ...]
 _answers: WeakKeyDictionary[Backend, dict[_Key, tuple[float, str]]] = WeakKeyDictionary()
 """About each guest and each link, with their times. A plan that is made again, as a dialog does for
@@ -78,10 +79,11 @@ async def estimate_migrations(
     policy: MigrationPolicy,
     limit: int | None = None,
 ) -> tuple[Estimate, ...]:
-    """The forecast for each trip. `limit`: how many may leave a node at once, if not as usual."""
+    """Measure the guests, and return a forecast for each trip. `limit`: how many may leave a node
+    at once, if not as usual."""
     results, leaving = journal.results.read(backend.cluster), Counter(vm.node for vm, _ in trips)
     copies = list_copies(backend.cluster, results, _find_route)
-    samples = await _sample(backend, trips, copies)
+    samples = await _take_samples(backend, trips, copies)
     return tuple(
         estimate_migration(
             vm,
@@ -101,31 +103,30 @@ async def sample_guests(backend: Backend, vms: Sequence[VM]) -> None:
     nodes = [node.name for node in backend.cluster.nodes if node.can_host]
     trips = [(vm, node) for vm in vms for node in nodes if node != vm.node]
     copies = list_copies(backend.cluster, (), _find_route)
-    await _ask(backend, trips, list_references(copies, backend.cluster))
+    await _refresh_answers(backend, trips, list_references(copies, backend.cluster))
 
 
-async def _ask(
+async def _refresh_answers(
     backend: Backend, trips: Sequence[Trip], references: Mapping[str, Sequence[VM]]
 ) -> Mapping[_Key, tuple[float, str]]:
-    """Ask each source, in one command, what it has not said lately. It takes a second to sample the
-    dirty rates; a read-only backend does without them."""
+    """Measure the guests and links that have no recent answer, and return all cached answers.
+
+    Each source gets one command. It takes a second to sample the dirty rates; a read-only backend
+    does without them.
+    """
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.checks.resource.timeouts import link_probe
 
     oldest = time.monotonic() - SAMPLE_HOLDS_S
     known = {key: each for key, each in _answers.get(backend, {}).items() if each[0] > oldest}
-    guests, links = defaultdict[str, dict[_Key, VM]](dict), defaultdict[str, set[_Key]](set)
-    for vm, target in trips:
-        if (key := _guest_key(vm)) not in known:
-            guests[vm.node or ""][key] = vm
-        if (key := _link_key(vm, target)) not in known:
-            links[vm.node or ""].add(key)
+    guests, links = _find_unmeasured(trips, known)
     probes = defaultdict[str, list[Probe]](list)
     for node, keys in links.items():
         probes[node].append(link_probe(host for _, host in keys))
     for node, vms in guests.items():
-        probes[node] += _guest_probes(backend, [*vms.values()], references.get(node, ()))
-    for node, facts in (await backend.examine({n: p for n, p in probes.items() if p})).items():
+        probes[node] += _make_guest_probes(backend, [*vms.values()], references.get(node, ()))
+    facts_by_node = await backend.examine({node: own for node, own in probes.items() if own})
+    for node, facts in facts_by_node.items():
         for name, asked in ((_GUESTS, guests[node]), (_LINKS, links[node])):
             answer = facts.outputs.get(name, NO_ANSWER).stdout
             known |= dict.fromkeys(asked, (time.monotonic(), answer))
@@ -133,49 +134,72 @@ async def _ask(
     return known
 
 
-async def _sample(
+def _find_unmeasured(
+    trips: Sequence[Trip], known: Collection[_Key]
+) -> tuple[defaultdict[str, dict[_Key, VM]], defaultdict[str, set[_Key]]]:
+    """Return the guests and the links of these trips that are not `known`, each by source node."""
+    guests = defaultdict[str, dict[_Key, VM]](dict)
+    links = defaultdict[str, set[_Key]](set)
+    for vm, target in trips:
+        source, guest, link = vm.node or "", _guest_key(vm), _link_key(vm, target)
+        if guest not in known:
+            guests[source][guest] = vm
+        if link not in known:
+            links[source].add(link)
+    return guests, links
+
+
+async def _take_samples(
     backend: Backend, trips: Sequence[Trip], copies: Sequence[Copy]
 ) -> list[GuestSample]:
+    """Return for each trip the guest's dirty rate and resident memory, and the link's speed."""
     from backends.doctor.checks.resource.timeouts import link_bytes_per_s
 
     references = list_references(copies, backend.cluster)
-    known = await _ask(backend, trips, references)
+    known = await _refresh_answers(backend, trips, references)
     parse = lru_cache(_parse_domstats)
 
     def read(vm: VM, target: str) -> GuestSample:
-        domains = parse(known.get(_guest_key(vm), (0, ""))[1])
-        stats, link = domains.get(vm.domain or vm.id, {}), _link_key(vm, target)
+        _, guest_answer = known.get(_guest_key(vm), (0, ""))
+        domains = parse(guest_answer)
+        stats = domains.get(vm.domain or vm.id, {})
         is_measured = stats.get("dirtyrate.calc_status") == _MEASURED
         dirty_mib = stats.get("dirtyrate.megabytes_per_second") if is_measured else None
+        source, host = _link_key(vm, target)
+        _, link_answer = known[source, host]
+        reference_bytes = {}
+        for other in references.get(source, ()):
+            resident = _resident_bytes(domains.get(other.domain or other.id, {}))
+            reference_bytes[other.id] = used_bytes(other, resident)
         return GuestSample(
             None if dirty_mib is None else dirty_mib << 20,
             _resident_bytes(stats),
-            link_bytes_per_s(known[link][1]).get(link[1]),
+            link_bytes_per_s(link_answer).get(host),
             _find_route(vm),
-            {
-                each.id: used_bytes(each, _resident_bytes(domains.get(each.domain or each.id, {})))
-                for each in references.get(vm.node or "", ())
-            },
+            reference_bytes,
         )
 
     return [read(*trip) for trip in trips]
 
 
 def _guest_key(vm: VM) -> _Key:
+    """Return the cache key of a guest's sample, which changes with its state and node."""
     return vm.id, vm.domain or vm.id, vm.state, vm.node or ""
 
 
 def _link_key(vm: VM, target: str) -> _Key:
-    return vm.node or "", _find_host(vm.settings.route, target)
+    """Return the cache key of a link's speed: the source, and the host that gets the memory."""
+    return vm.node or "", _find_memory_host(vm.settings.route, target)
 
 
 def _find_route(vm: VM) -> str:
-    return _find_host(vm.settings.route, USUAL_ROUTE)
+    """Return a name for the network over which this VM migrates, whatever its target."""
+    return _find_memory_host(vm.settings.route, USUAL_ROUTE)
 
 
 @lru_cache(maxsize=256)
-def _find_host(parameters: Options, target: str) -> str:
-    """The host to which the agent sends the memory."""
+def _find_memory_host(parameters: Options, target: str) -> str:
+    """Return the host to which the agent sends the memory."""
     from backends.doctor.resources import Resource
     from backends.doctor.uris import host_of, memory_host, remote_uri
 
@@ -183,39 +207,47 @@ def _find_host(parameters: Options, target: str) -> str:
     return memory_host(resource, target) or host_of(remote_uri(resource, target))
 
 
-def _guest_probes(backend: Backend, vms: Sequence[VM], references: Iterable[VM]) -> list[Probe]:
-    """Of the `references`, only the resident memory is asked."""
+def _make_guest_probes(
+    backend: Backend, vms: Sequence[VM], references: Iterable[VM]
+) -> list[Probe]:
+    """Return the probe that samples these guests, unless they all migrate. Of the `references`,
+    only the resident memory is asked."""
     vms = [vm for vm in vms if backend.cluster.migration(vm.id) is None]
     if not vms:
         return []
     names, limit_s = {vm.id for vm in vms}, 8 + len(vms) // 4
     others = [vm for vm in references if vm.id not in names]
     if backend.writer is None:
-        return [Probe(_GUESTS, shlex.join((*VIRSH, _ask_resident([*vms, *others]))), limit_s)]
-    domains, stats = shlex.join(map(_quote, vms)), shlex.quote(_ask_resident(others))
+        return [Probe(_GUESTS, shlex.join((*VIRSH, _make_memory_query([*vms, *others]))), limit_s)]
+    domains, stats = shlex.join(map(_quote_domain, vms)), shlex.quote(_make_memory_query(others))
     return [Probe(_GUESTS, f"set -- {stats} {domains}\n{_SYSTEM}{_DIRTY_RATE}", limit_s)]
 
 
-def _quote(vm: VM) -> str:
-    """Its domain as a word of a command string of virsh, which quotes like a shell."""
+def _quote_domain(vm: VM) -> str:
+    """Quote the VM's domain for a command string of virsh, which parses like a shell."""
     return shlex.quote(vm.domain or vm.id)
 
 
-def _ask_resident(vms: Iterable[VM]) -> str:
-    """One command for each, since a domain that is gone would fail it for all."""
-    return "".join(f"domstats --nowait --balloon --domain {_quote(vm)};" for vm in vms)
+def _make_memory_query(vms: Iterable[VM]) -> str:
+    """Return virsh commands that print the resident memory of these guests. Each has its own, since
+    a domain that is gone would fail a joint one."""
+    return "".join(f"domstats --nowait --balloon --domain {_quote_domain(vm)};" for vm in vms)
 
 
 def _resident_bytes(stats: Mapping[str, int]) -> int | None:
-    return stats.get("balloon.rss", 0) << 10 or None
+    """Return a guest's resident memory from its `domstats`; `None` if libvirt does not tell."""
+    resident_kib = stats.get("balloon.rss")
+    return resident_kib * 1024 if resident_kib else None
 
 
 def _parse_domstats(text: str) -> Mapping[str, Mapping[str, int]]:
+    """Parse the output of `virsh domstats` into the figures of each domain."""
     parts = (each.partition("'\n") for each in text.split("Domain: '")[1:])
     return {domain: _parse_numbers(lines) for domain, _, lines in parts}
 
 
 def _parse_numbers(text: str) -> Mapping[str, int]:
+    """Parse the lines `name=1` and `name: 1` of virsh, and ignore all others."""
     pairs = re.findall(r"^ *([\w.]+)(?:=|: )(\d{1,20})$", text, re.MULTILINE)
     return {name: int(value) for name, value in pairs}
 
@@ -248,18 +280,19 @@ async def record_result(
 
 
 async def _read_completed_job(backend: Backend, vm: VM, node: str) -> Mapping[str, int]:
-    """Ask the open connection to libvirt, and probe the node only if that does not answer."""
+    """Return the figures of the guest's last migration. Ask the open connection to libvirt, and
+    probe the node only if that does not answer."""
     domain = vm.domain or vm.id
     if (stats := await backend.read_completed_job(node, domain)) is not None:
         return stats
-    job = f"domjobinfo --completed --keep-completed --rawstats --domain {_quote(vm)}"
-    probe = Probe.of(f"completed {domain}", *VIRSH, f"{job}; {_ask_resident([vm])}")
+    job = f"domjobinfo --completed --keep-completed --rawstats --domain {_quote_domain(vm)}"
+    probe = Probe.of(f"completed {domain}", *VIRSH, f"{job}; {_make_memory_query([vm])}")
     facts = await backend.collect(node, [probe])
     return _parse_numbers(facts.outputs.get(probe.name, NO_ANSWER).stdout)
 
 
 async def read_pause_ms(backend: Backend, vm: VM, source: str) -> int | None:
-    """The pause that the running migration is allowed now, whoever has set it."""
+    """Ask libvirt what pause the running migration is allowed now, whoever has set it."""
     domain = vm.domain or vm.id
     probe = Probe.of(f"pause {domain}", *VIRSH, "migrate-getmaxdowntime", "--domain", domain)
     answer = (await backend.collect(source, [probe])).outputs.get(probe.name, NO_ANSWER).stdout

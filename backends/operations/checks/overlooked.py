@@ -36,6 +36,7 @@ async def why_overlooked(backend: Backend, vm: VM) -> str | None:
 
 
 async def _hides_guest(backend: Backend, node: str, vm: VM, path: str) -> bool:
+    """Return whether the node lacks the VM's config file, and may nevertheless run its guest."""
     try:
         async with asyncio.timeout(backend.limit_s(_WITHIN_S)):
             facts = await backend.collect(node, (file_probe(path), PROCESSES))

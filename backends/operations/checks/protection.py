@@ -20,34 +20,39 @@ def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
 
     Each VM gets operations of its own, since one in a template would change other VMs too.
     """
-    return tuple(
-        edit_marks.permanent(op_commands.block_failed_migrations(vm.id, missing))
-        for vm in vms
-        if (missing := _missing(vm))
-    )
+    commands = []
+    for vm in vms:
+        if operations := _list_unblocked_operations(vm):
+            command = op_commands.block_failed_migrations(vm.id, operations)
+            commands.append(edit_marks.permanent(command))
+    return tuple(commands)
 
 
-def _missing(vm: VM) -> tuple[Options, ...]:
+def _list_unblocked_operations(vm: VM) -> tuple[Options, ...]:
     """Return the operations that still need `on-fail=block`; none if one of them cannot be set."""
     found = (
         (vm.migrate_to_on_fail, vm.settings.migrate_to),
         (vm.migrate_from_on_fail, vm.settings.migrate_from),
     )
-    options = [own for on_fail, own in found if on_fail != BLOCK or vm.settings.blocks_for_now]
-    return () if None in options else tuple(own for own in options if own is not None)
+    operations = []
+    for on_fail, options in found:
+        if on_fail == BLOCK and not vm.settings.blocks_for_now:
+            continue
+        if options is None:
+            return ()  # It is shared with other resources, or set by rules.
+        operations.append(options)
+    return tuple(operations)
 
 
 def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
     """Return the cluster state as it will be when these VMs are protected."""
-    return replace(
-        cluster,
-        vms=tuple(
-            replace(vm, migrate_to_on_fail=BLOCK, migrate_from_on_fail=BLOCK)
-            if vm.id in vms and protections([vm])
-            else vm
-            for vm in cluster.vms
-        ),
-    )
+
+    def protect(vm: VM) -> VM:
+        if vm.id in vms and protections([vm]):
+            return replace(vm, migrate_to_on_fail=BLOCK, migrate_from_on_fail=BLOCK)
+        return vm
+
+    return replace(cluster, vms=tuple(map(protect, cluster.vms)))
 
 
 def needs_block(cluster: Cluster, name: str) -> bool:

@@ -63,6 +63,7 @@ def require_known_risks(
 def _find_risks(
     cluster: Cluster, safeguards: Safeguards, held: Collection[str]
 ) -> Iterator[tuple[Risk, str]]:
+    """Yield each guest that a failed migration would stop despite the safeguards, and why."""
     exposed = list_exposed(cluster, safeguards)
     for each in safeguards.vms:
         obstacle = each.obstacle or safeguards.doubt

@@ -48,8 +48,11 @@ class Safeguard(Struct, frozen=True):
 
     vm: str
     max_pause_ms: int
+    """The longest pause of the guest that its migration may cause."""
     protect: bool = False
+    """Whether it gets `on-fail=block`."""
     timeout_s: int | None = None
+    """The timeout that `migrate_to` gets; `None` keeps its own."""
     options: tuple[str, ...] = ()
     """Options of `virsh migrate`, besides the VM's own."""
     limits_downtime: bool = False
@@ -93,14 +96,19 @@ class Safeguards(Struct, frozen=True):
 
     @property
     def protected(self) -> tuple[str, ...]:
+        """The VMs that get `on-fail=block`."""
         return tuple(each.vm for each in self.vms if each.protect)
 
     def of(self, vm: str) -> Safeguard | None:
+        """Return the safeguard of this VM, if it has one."""
         return next((each for each in self.vms if each.vm == vm), None)
 
     def ahead_of(self, vm: str) -> tuple[str, ...]:
         """Return the companions that migrate before this VM."""
-        return next((c.vms[: c.vms.index(vm)] for c in self.serialized if vm in c.vms), ())
+        for companions in self.serialized:
+            if vm in companions.vms:
+                return companions.vms[: companions.vms.index(vm)]
+        return ()
 
     def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
         """Return the primaries that are probed again before these migrations, with their
@@ -187,7 +195,7 @@ async def derive_safeguards(
     derived = []
     for vm in vms:
         forecast = forecast_of[vm.id]
-        obstacle = denied.get(vm.id) or _obstacle(cluster, vm)
+        obstacle = denied.get(vm.id) or _why_unprotectable(cluster, vm)
         is_wanted = terms.policy.protect or vm.id in terms.permanent
         safeguard = Safeguard(
             vm.id,
@@ -199,7 +207,7 @@ async def derive_safeguards(
             obstacle=obstacle,
         )
         if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
-            safeguard = _fit(safeguard, vm, forecast)
+            safeguard = _add_tuning(safeguard, vm, forecast)
         derived.append(safeguard)
     holds = [
         resource_commands.set_maintenance(name) for each in dependents.values() for name in each
@@ -218,7 +226,7 @@ async def derive_safeguards(
 
 async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
     """Return whether all of these VMs can be blocked, and recovered afterwards."""
-    if any(_obstacle(backend.cluster, vm) for vm in vms):
+    if any(_why_unprotectable(backend.cluster, vm) for vm in vms):
         return False
     return await _ask_permissions(backend, vms) == ({}, None)
 
@@ -235,6 +243,7 @@ async def choose_turns(
 
 
 async def may_send(backend: Backend, edits: Sequence[Command]) -> bool:
+    """Return `False` if this login is known to lack the permission for these edits."""
     try:
         if edits:
             await backend.require_permission(edits)
@@ -258,23 +267,23 @@ async def _ask_permissions(
 ) -> tuple[dict[str, str], str | None]:
     """Return why this login may not protect and recover each VM, and why the permissions are
     unknown, if they are."""
-    recovery = (
-        each(vm.id)
-        for vm in vms
-        for each in (resource_commands.set_maintenance, history_commands.reprobe)
-    )
+    recovery = []
+    for vm in vms:
+        recovery += [resource_commands.set_maintenance(vm.id), history_commands.reprobe(vm.id)]
     try:
         return {}, await backend.require_permission((*protections(vms), *recovery))
     except NotPermitted as error:
         if len(vms) == 1:
             return {vms[0].id: error.what.partition(", which `")[0]}, None
+    # At least one is denied. Ask for each to find out which.
     denied: dict[str, str] = {}
     for vm in vms:
-        denied |= (await _ask_permissions(backend, [vm]))[0]
+        reasons, _ = await _ask_permissions(backend, [vm])
+        denied |= reasons
     return denied, None
 
 
-def _obstacle(cluster: Cluster, vm: VM) -> str | None:
+def _why_unprotectable(cluster: Cluster, vm: VM) -> str | None:
     """Return why the VM cannot be blocked, or could not be recovered afterwards."""
     if unmet := unprotected(cluster, vm):
         return unmet.option
@@ -283,14 +292,15 @@ def _obstacle(cluster: Cluster, vm: VM) -> str | None:
     return None
 
 
-def _fit(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
+def _add_tuning(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
+    """Return the safeguard with the timeout, options and pause that the forecast calls for."""
     pauses_too_long = first_pause_ms(vm) > safeguard.max_pause_ms
-    is_agents = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
+    agent_sets_pause = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
     return replace(
         safeguard,
         timeout_s=fit_timeout_s(vm, forecast),
         options=fit_options(vm, forecast),
-        limits_downtime=pauses_too_long and bool(is_agents),
+        limits_downtime=pauses_too_long and bool(agent_sets_pause),
     )
 
 
@@ -322,7 +332,9 @@ def list_overrides(
         if name in safeguards.permanent:
             vm = with_on_fail_block(cluster, [name]).vm(name) or vm
             vm = replace(vm, settings=replace(vm.settings, blocks_for_now=False))
-        edits += filter(None, [_override(vm, safeguard)])
+        override = _make_override(vm, safeguard)
+        if override is not None:
+            edits.append(override)
         if safeguard.protect and vm.settings.forgets_failures:
             edits.append(
                 edit_marks.for_now(resource_commands.set_meta(name, "failure-timeout", "0"))
@@ -335,17 +347,20 @@ def list_holds(
 ) -> tuple[Command, ...]:
     """Return the edits that hold the dependents of the migrating VMs. `acting`: the resources that
     Pacemaker has to act on, which cannot be held."""
+    if not safeguards.may_hold:
+        return ()
     holds: dict[str, Command] = {}
-    for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
-        why = f", so that a failed migration of {safeguard.vm} does not stop it"
-        for name in safeguard.dependents if safeguard.protect else ():
+    for vm in migrating:
+        safeguard = safeguards.of(vm)
+        if safeguard is None or not safeguard.protect:
+            continue
+        why = f", so that a failed migration of {vm} does not stop it"
+        for name in safeguard.dependents:
             if needs_block(cluster, name) or cluster.migration(name) is not None:
-                continue  # a hold would keep its own migration from being recovered, or from ending
+                continue  # A hold would keep its own migration from being recovered, or ending.
             hold = plan_hold(cluster, name)
             if hold is not None and name not in acting and is_active(cluster, name):
-                holds.setdefault(
-                    hold.resource, resource_commands.hold(hold.resource, safeguard.vm, why)
-                )
+                holds.setdefault(hold.resource, resource_commands.hold(hold.resource, vm, why))
     return tuple(holds.values())
 
 
@@ -368,7 +383,9 @@ def list_releases(records: Iterable[Record]) -> list[Command]:
     ]
 
 
-def _override(vm: VM, safeguard: Safeguard) -> Command | None:
+def _make_override(vm: VM, safeguard: Safeguard) -> Command | None:
+    """Return the edit that sets this protection and tuning on the VM's migration operations; `None`
+    if there is nothing to set."""
     settings, parameters = vm.settings, {}
     if safeguard.options and settings.migrate_options is not None:
         options = (settings.migrate_options, *safeguard.options)

@@ -28,51 +28,77 @@ Remarks = tuple[tuple[str, ...], tuple[Unchecked, ...]]
 """Warnings, and what could not be checked."""
 
 
-async def rule_out_copies(
+async def rule_out_second_instances(
     backend: Backend, commands: Sequence[Command], actions: Sequence[Action]
 ) -> Remarks:
-    """Compare the nodes with Pacemaker's records, for each VM that it is to start or to manage
-    again. Raises `Refused`."""
-    meanings = {command.meaning for command in commands}
-    doubts = [
-        doubt
-        for node in backend.cluster.nodes
-        if power_commands.confirm_fencing(node.name).meaning in meanings
-        if (doubt := await _require_powered_off(backend, node.name)) is not None
-    ]
+    """Raise `Refused` if a VM that Pacemaker is to start, or to manage again, runs elsewhere than
+    Pacemaker believes. Return warnings, and what could not be checked."""
+    doubts = await _check_confirmed_fencings(backend, commands)
+    # With a probe, Pacemaker finds out for itself where the guest runs.
     probed = {resource for resource, _ in probed_by(commands)}
     released = set(find_released(backend.cluster, commands)) - probed
     started = {a.resource for a in actions if a.revives and backend.cluster.vm(a.resource)} - probed
-    if not released and not started:
+    concerned = released | started
+    if not concerned:
         return (), tuple(doubts)
-    await backend.settled()  # the names of the domains come after the first state
+
+    await backend.settled()  # The names of the domains come after the first state.
     nodes = [node for node in backend.cluster.nodes if _is_worth_asking(node, bool(released))]
     census = await take_census(backend, (node.name for node in nodes))
-    vms = [vm for vm in backend.cluster.vms if vm.id in released or vm.id in started]
-    doubts += (
-        replace(
-            gap, needs_consent=gap.needs_consent and _may_hide(backend.cluster, node, vms, census)
-        )
-        for node in nodes
-        if (gap := census.gaps.get(node.name)) is not None
-    )
+    vms = [vm for vm in backend.cluster.vms if vm.id in concerned]
+    doubts += _list_silent_nodes(backend.cluster, nodes, vms, census)
     _require_as_recorded(backend.cluster, vms, census)
-    missing = [
-        vm
-        for vm in vms
-        if vm.id in released and vm.node in census.domains and not census.nodes_of(vm)
-    ]
-    doubts += (
-        Unchecked(f"where {vm.id} runs", "the name of its domain is not known")
-        for vm in missing
-        if vm.domain is None
-    )
-    warnings = (
-        f"{vm.id} no longer runs on {vm.node}: Pacemaker will count that as a failure, and start it"
-        for vm in missing
-        if vm.domain is not None
-    )
+    warnings, unnamed = _describe_vanished([vm for vm in vms if vm.id in released], census)
+    return warnings, (*doubts, *unnamed)
+
+
+async def _check_confirmed_fencings(
+    backend: Backend, commands: Sequence[Command]
+) -> list[Unchecked]:
+    """Raise `Refused` if a node whose fencing these commands confirm still answers. Return a doubt
+    for each such node that may be on."""
+    meanings = {command.meaning for command in commands}
+    doubts = []
+    for node in backend.cluster.nodes:
+        if power_commands.confirm_fencing(node.name).meaning not in meanings:
+            continue
+        doubt = await _require_powered_off(backend, node.name)
+        if doubt is not None:
+            doubts.append(doubt)
+    return doubts
+
+
+def _list_silent_nodes(
+    cluster: Cluster, nodes: Sequence[Node], vms: Sequence[VM], census: Census
+) -> Iterator[Unchecked]:
+    """Yield a doubt for each node that has not listed its guests. It needs consent only if one of
+    these VMs may run there."""
+    for node in nodes:
+        gap = census.gaps.get(node.name)
+        if gap is not None:
+            needs_consent = gap.needs_consent and _may_hide(cluster, node, vms, census)
+            yield replace(gap, needs_consent=needs_consent)
+
+
+def _describe_vanished(vms: Sequence[VM], census: Census) -> Remarks:
+    """Warn of the VMs that Pacemaker has as running, but whose guest no node has listed."""
+    warnings, doubts = [], []
+    for vm in vms:
+        if not _has_vanished(vm, census):
+            continue
+        if vm.domain is None:
+            doubts.append(Unchecked(f"where {vm.id} runs", "the name of its domain is not known"))
+        else:
+            warnings.append(
+                f"{vm.id} no longer runs on {vm.node}: "
+                "Pacemaker will count that as a failure, and start it"
+            )
     return tuple(warnings), tuple(doubts)
+
+
+def _has_vanished(vm: VM, census: Census) -> bool:
+    """Return whether the VM's node has answered, and no node has listed its guest."""
+    return vm.node in census.domains and not census.nodes_of(vm)
 
 
 async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str, str]:
@@ -82,12 +108,14 @@ async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str,
         return {}
     nodes = (n.name for n in backend.cluster.nodes if n.hypervisor.state is HypervisorState.UP)
     census, cluster = await take_quick_census(backend, nodes), backend.cluster
-    return {
-        vm.id: describe_sighting(replace(vm, found_on=found_on))
-        for vm in cluster.vms
-        if vm.id in resources and len(found_on := census.nodes_of(vm)) > 1
-        if contradicts(cluster, vm, found_on)
-    }
+    descriptions = {}
+    for vm in cluster.vms:
+        if vm.id not in resources:
+            continue
+        found_on = census.nodes_of(vm)
+        if len(found_on) > 1 and contradicts(cluster, vm, found_on):
+            descriptions[vm.id] = describe_sighting(replace(vm, found_on=found_on))
+    return descriptions
 
 
 def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:
@@ -106,13 +134,14 @@ def _may_hide(cluster: Cluster, node: Node, vms: Sequence[VM], census: Census) -
 
     def may_be_there(vm: VM) -> bool:
         if vm.node is not None and not vm.failed:
-            return vm.node in census.domains and not census.nodes_of(vm)
+            return _has_vanished(vm, census)
         return cluster.startup_probes is not True or node.name in vm.settings.unprobed_nodes
 
     return node.state not in LOST and any(map(may_be_there, vms))
 
 
 def _require_as_recorded(cluster: Cluster, vms: Sequence[VM], census: Census) -> None:
+    """Raise `Refused` if the census finds one of these guests where Pacemaker does not have it."""
     located = (replace(vm, found_on=census.nodes_of(vm)) for vm in vms)
     if misplaced := [vm for vm in located if contradicts(cluster, vm, vm.found_on)]:
         raise Refused(
@@ -135,26 +164,28 @@ async def _require_powered_off(backend: Backend, node: str) -> Unchecked | None:
 def find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
     """Yield the VMs that Pacemaker leaves alone now, and manages again after these commands."""
     meanings = {command.meaning for command in commands}
-    everything = (
-        cluster.maintenance and cib_commands.delete_option("maintenance-mode").meaning in meanings
-    )
-    if cluster.maintenance and not everything:
-        return
-    nodes = {
-        n.name
-        for n in cluster.nodes
-        if node_commands.end_node_maintenance(n.name).meaning in meanings
-    }
-    resources = set(map(_name_released, meanings)) - {None}
+    if (
+        cluster.maintenance
+        and cib_commands.delete_option("maintenance-mode").meaning not in meanings
+    ):
+        return  # The whole cluster stays in maintenance mode.
+    releases_cluster = cluster.maintenance
+    nodes = set()
+    for node in cluster.nodes:
+        if node_commands.end_node_maintenance(node.name).meaning in meanings:
+            nodes.add(node.name)
+    resources = set(map(_find_released_resource, meanings)) - {None}
     for vm in cluster.vms:
-        if resources & {vm.id, vm.group}:
+        if vm.id in resources or vm.group in resources:
             if vm.maintenance or not vm.managed:
                 yield vm.id
-        elif not truth(vm.own_maintenance) and (everything or nodes & {*vm.nodes, *vm.found_on}):
+        elif truth(vm.own_maintenance):
+            continue  # Its own attribute outlasts that of its node or cluster.
+        elif releases_cluster or nodes & {*vm.nodes, *vm.found_on}:
             yield vm.id
 
 
-def _name_released(meaning: Meaning) -> str | None:
+def _find_released_resource(meaning: Meaning) -> str | None:
     """Return the resource that a command takes out of maintenance mode, or makes managed."""
     match meaning:
         case Meaning(Verb.SET_META, [resource], settings=[("maintenance", value)]):

@@ -38,8 +38,13 @@ async def predict_diverted_starts(
     if not any(vm.failed or is_down(vm) for vm in backend.cluster.vms):
         return ()
     due = {each.resource: each.target for each in await backend.simulate(()) if each.revives}
-    actions = await backend.simulate(commands) if due else ()
-    return tuple(a for a in actions if a.revives and due.get(a.resource, a.target) != a.target)
+    if not due:
+        return ()
+    diverted = []
+    for action in await backend.simulate(commands):
+        if action.revives and action.resource in due and action.target != due[action.resource]:
+            diverted.append(action)
+    return tuple(diverted)
 
 
 async def predict_lasting_effects(backend: Backend, commands: Sequence[Command]) -> list[Action]:
@@ -60,9 +65,10 @@ async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:
     stops = [each for each in actions if {*stopped_guests(cluster, [each])} - {*verdict.reboots}]
     if not stops:
         return verdict
-    reasons = (
-        f"Pacemaker will {each}{f': {each.reason}' if each.reason else ''}" for each in stops
-    )
+    reasons = []
+    for stop in stops:
+        because = f": {stop.reason}" if stop.reason else ""
+        reasons.append(f"Pacemaker will {stop}{because}")
     return replace(
         verdict,
         kind=VerdictKind.REBOOT,
@@ -77,6 +83,7 @@ def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Com
     do not matter."""
 
     def step_of(numbered: tuple[int, Command]) -> int | str:
+        """Return a key that is equal for neighbouring commands of one step."""
         position, command = numbered
         if command.edit is not None and command.edit.write:
             return command.edit.write

@@ -11,7 +11,7 @@ nothing waits for such a primary, and it is probed on its target again.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import chain, combinations, permutations
+from itertools import combinations, permutations
 
 from msgspec import Struct
 
@@ -25,6 +25,8 @@ from backends.pacemaker.cib.shared import read_shared
 
 
 class Companions(Struct, frozen=True):
+    """Migrating VMs whose places depend on each other."""
+
     vms: tuple[str, ...]
     """The VMs, in the order in which they migrate."""
     primaries: frozenset[str] = frozenset()
@@ -55,14 +57,21 @@ async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
 def _read_companions(
     cib: bytes, migrating: Sequence[str], moved: set[str]
 ) -> tuple[Companions, ...]:
+    """Group the migrating VMs by the constraints in this CIB, and order each group."""
     shared, names = read_shared(cib), {*migrating}
     graph = shared.dependencies
     earlier = {vm: graph.ordered_after(vm).keys() & names for vm in migrating}
     primaries = frozenset(one for vm in names for one in graph.colocated_with(vm) if one in names)
     firsts = {one for each in graph.orders.values() for one in each}
-    ties: list[Collection[str]] = [*_group(migrating, read_ties(shared.root, shared.members))]
-    if moved and names - moved.union(*(each for each in ties if moved.intersection(each))):
-        ties = [names]  # one makes room, and no constraint tells for which
+    ties: list[Collection[str]] = [
+        *_group_by_ties(migrating, read_ties(shared.root, shared.members))
+    ]
+    explained = set(moved)
+    for tie in ties:
+        if not moved.isdisjoint(tie):
+            explained.update(tie)
+    if moved and names - explained:
+        ties = [names]  # One makes room, and no constraint tells for which.
 
     def rank(vm: str) -> tuple[int, bool, bool]:
         """Sort by configured orders first: contradicting one would be a loop that blocks all
@@ -70,6 +79,7 @@ def _read_companions(
         return len(earlier[vm]), vm in primaries, vm not in moved
 
     def is_one_move(pair: tuple[str, str]) -> bool:
+        """Return whether both VMs migrate in one write: they are tied, or one is a side effect."""
         return not moved.issuperset(pair) or any({*pair} <= {*each} for each in ties)
 
     def is_lost_with(pair: tuple[str, str]) -> bool:
@@ -79,17 +89,26 @@ def _read_companions(
         is_torn = len(graph.colocations.get(vm, {}).keys() & names) > 1
         return blocked in earlier[vm] or (blocked in own and (blocked in firsts or is_torn))
 
-    def describe(vms: tuple[str, ...]) -> Companions:
-        pairs = filter(is_one_move, combinations(vms, 2))
-        losses = tuple(filter(is_lost_with, filter(is_one_move, permutations(vms, 2))))
-        parallel = ((one, vm) for one, vm in pairs if one in primaries and one not in earlier[vm])
-        return Companions(vms, primaries & {*vms}, (*dict.fromkeys(chain(*parallel)),), losses)
+    def make_companions(vms: tuple[str, ...]) -> Companions:
+        """Describe one group: who still migrates in parallel, and who stops with whom."""
+        losses = [pair for pair in permutations(vms, 2) if is_one_move(pair) and is_lost_with(pair)]
+        parallel: list[str] = []
+        for first, second in filter(is_one_move, combinations(vms, 2)):
+            # Nothing waits for a primary, unless a configured order says so.
+            if first in primaries and first not in earlier[second]:
+                parallel += (first, second)
+        return Companions(vms, primaries & set(vms), tuple(dict.fromkeys(parallel)), tuple(losses))
 
     ordered = ({vm, *others} for vm, others in earlier.items())
-    return tuple(map(describe, _group(sorted(migrating, key=rank), (*ties, *ordered))))
+    return tuple(
+        map(make_companions, _group_by_ties(sorted(migrating, key=rank), (*ties, *ordered)))
+    )
 
 
-def _group(names: Sequence[str], ties: Iterable[Collection[str]]) -> Iterator[tuple[str, ...]]:
+def _group_by_ties(
+    names: Sequence[str], ties: Iterable[Collection[str]]
+) -> Iterator[tuple[str, ...]]:
+    """Yield the groups of two or more names that the ties connect, directly or through others."""
     groups: dict[str, frozenset[str]] = {}
     for tie in ties:
         merged = frozenset(tie).union(*{groups[name] for name in tie if name in groups})
@@ -100,24 +119,30 @@ def _group(names: Sequence[str], ties: Iterable[Collection[str]]) -> Iterator[tu
 
 
 def list_turns(companions: Iterable[Companions], migrating: Collection[str]) -> Iterator[Command]:
-    for each in companions:
-        first, turns = None, {}
-        for vm in filter(migrating.__contains__, each.vms):
-            if first is not None:
-                turns[vm] = first
-            if vm not in each.primaries:
-                first = vm
-        if turns:
-            yield constraint_commands.take_turns(turns)
+    """Yield for each group the edit that makes its migrating VMs go one after the other."""
+    for group in companions:
+        previous = None
+        waits_for = {}
+        for vm in group.vms:
+            if vm not in migrating:
+                continue
+            if previous is not None:
+                waits_for[vm] = previous
+            if vm not in group.primaries:  # Nothing may wait for a primary.
+                previous = vm
+        if waits_for:
+            yield constraint_commands.take_turns(waits_for)
 
 
 def describe_risks(companions: Companions) -> Iterator[str]:
-    if parallel := companions.parallel if companions.take_turns else companions.vms:
+    """Yield the warnings of what one failed migration may do to the other VMs of this group."""
+    parallel = companions.parallel if companions.take_turns else companions.vms
+    if parallel:
         yield (
             f"{all_of(parallel)} migrate together: if one copy fails, Pacemaker may restart the "
             "guest of another before vmferry can guard it"
         )
     for vm in dict(companions.losses):
         later = sorted(then for first, then in companions.losses if first == vm)
-        guests = "the guests" if later[1:] else "the guest"
+        guests = "the guests" if len(later) > 1 else "the guest"
         yield f"if the migration of {vm} fails, Pacemaker also stops {guests} of {all_of(later)}"

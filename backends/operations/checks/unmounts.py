@@ -28,8 +28,11 @@ _VIRSH = ("virsh", "-c", "qemu:///system")
 
 
 class _Mount(Struct, frozen=True):
+    """A Filesystem resource."""
+
     directory: str
     kills: bool
+    """Whether its stop kills the processes that use it. Otherwise the stop fails."""
     unordered: frozenset[str]
     """The VMs for which its stop does not wait."""
 
@@ -43,7 +46,7 @@ class _Guest(Struct, frozen=True):
 
 
 async def add_killed_guests(backend: Backend, transitions: Sequence[Transition]) -> list[Action]:
-    """The actions of these transitions, and one for each guest that an unmount ends."""
+    """Return the actions of these transitions, and one for each guest that an unmount ends."""
     cluster = backend.cluster
     actions = [action for transition in transitions for action in transition]
     if not any(_is_unmount(cluster, action) for action in actions):
@@ -56,7 +59,7 @@ async def add_killed_guests(backend: Backend, transitions: Sequence[Transition])
         for unmount in transition:
             if _is_unmount(cluster, unmount) and unmount.primitive in mounts:
                 killed |= await _find_killed(backend, unmount, mounts, places)
-        actions += (_interrupt(action, killed.pop(action.resource, None)) for action in transition)
+        actions += (_apply_kill(action, killed.pop(action.resource, None)) for action in transition)
         actions += killed.values()
         places |= {each.resource: each.target for each in transition if not each.is_blocked}
     return actions
@@ -65,12 +68,11 @@ async def add_killed_guests(backend: Backend, transitions: Sequence[Transition])
 async def find_killed_domains(backend: Backend, actions: Sequence[Action]) -> dict[str, str]:
     """Return the domains without a resource that an unmount or a fencing ends, with the reason."""
     cluster = backend.cluster
-    killed = {
-        guest.name: f"{guest.node} is fenced"
-        for action in actions
-        if action.kind is ActionKind.FENCE
-        for guest in _list_unmanaged(cluster, action.resource)
-    }
+    killed = {}
+    for action in actions:
+        if action.kind is ActionKind.FENCE:
+            for guest in _list_unmanaged(cluster, action.resource):
+                killed[guest.name] = f"{guest.node} is fenced"
     unmounts = [
         a for a in actions if _is_unmount(cluster, a) and _list_unmanaged(cluster, a.source)
     ]
@@ -86,6 +88,7 @@ async def find_killed_domains(backend: Backend, actions: Sequence[Action]) -> di
 
 
 def _list_unmanaged(cluster: Cluster, name: str | None) -> list[_Guest]:
+    """Return the guests without a resource on this node; none if the node is lost."""
     node = cluster.node(name or "")
     if node is None or node.state in LOST:
         return []
@@ -93,13 +96,15 @@ def _list_unmanaged(cluster: Cluster, name: str | None) -> list[_Guest]:
 
 
 def _is_unmount(cluster: Cluster, action: Action) -> bool:
+    """Return whether the action stops a Filesystem resource on its node."""
     resource = cluster.resource(action.primitive)
     stops = action.kind in INTERRUPTING and not action.is_blocked
     return stops and resource is not None and resource.agent.endswith(_AGENT)
 
 
-def _interrupt(action: Action, kill: Action | None) -> Action:
-    """What becomes of the scheduler's own action on a guest that is killed."""
+def _apply_kill(action: Action, kill: Action | None) -> Action:
+    """Return the scheduler's action as it turns out if the guest is killed: a live migration
+    becomes a restart on its target."""
     if kill is None:
         return action
     kind = ActionKind.MOVE if action.kind is ActionKind.MIGRATE else action.kind
@@ -107,6 +112,7 @@ def _interrupt(action: Action, kill: Action | None) -> Action:
 
 
 def _read_mounts(cib: bytes, cluster: Cluster) -> dict[str, _Mount]:
+    """Return the Filesystem resources of this CIB by id."""
     shared = read_shared(cib)
     config, dependencies = shared.resolve(), shared.dependencies
     earlier = {vm.id: dependencies.ordered_after(vm.id) for vm in cluster.vms}
@@ -127,6 +133,8 @@ async def _find_killed(
     mounts: Mapping[str, _Mount],
     places: Mapping[str, str | None],
 ) -> dict[str, Action]:
+    """Return a stop for each VM that this unmount kills, or the fencing of the node if a guest
+    makes it fail. `places`: where each VM runs by then."""
     cluster, name, node = backend.cluster, unmount.primitive, unmount.source or ""
     mount = mounts[name]
     exposed = [
@@ -150,6 +158,7 @@ async def _find_killed(
 
 
 def _describe_kill(unmount: Action, mount: _Mount, *, is_certain: bool) -> str:
+    """Say that this unmount kills a guest, and whether that was checked."""
     doubt = "" if is_certain else ", if it has a disk there (not checked)"
     return f"{unmount.primitive} kills it to unmount {mount.directory}{doubt}"
 
@@ -166,37 +175,44 @@ async def _find_users(
         return dict.fromkeys(files, False)  # Any of their paths may be a link to that file system.
 
     def mount_point(path: str) -> str:
+        """Return the innermost of the cluster's mounts that contains this path."""
         above = [each for each in directories if real[path].is_relative_to(real[each])]
         return max(above, key=lambda each: len(real[each].parts), default="")
 
-    return {
-        guest: each is not None
-        for guest, each in files.items()
-        if each is None or mounts[unmount.primitive].directory in map(mount_point, each)
-    }
+    is_certain = {}
+    for guest, own_files in files.items():
+        if own_files is None:
+            is_certain[guest] = False
+        elif mounts[unmount.primitive].directory in map(mount_point, own_files):
+            is_certain[guest] = True
+    return is_certain
 
 
 async def _list_files(backend: Backend, guests: Sequence[_Guest]) -> dict[str, list[str] | None]:
     """Return the files that each guest has open; `None` if they are not known."""
     dumps = {g: [Probe.of(f"disks of {g.name}", *_VIRSH, "dumpxml", g.domain)] for g in guests}
-    domains = {guest: parse_domain(xml) for guest, [xml] in (await _ask(backend, dumps)).items()}
-    volumes = await _ask(backend, {g: _volume_probes(d) for g, d in domains.items() if d})
-    return {
-        guest.name: [*_named_files(domain), *volumes[guest]]
-        if domain and all(volumes[guest])
-        else None
-        for guest, domain in domains.items()
-    }
+    definitions = await _run_probes(backend, dumps)
+    domains = {guest: parse_domain(xml) for guest, [xml] in definitions.items()}
+    lookups = {guest: _make_volume_probes(domain) for guest, domain in domains.items() if domain}
+    volumes = await _run_probes(backend, lookups)
+    files: dict[str, list[str] | None] = {}
+    for guest, domain in domains.items():
+        if domain and all(volumes[guest]):
+            files[guest.name] = [*_list_named_files(domain), *volumes[guest]]
+        else:
+            files[guest.name] = None
+    return files
 
 
-def _named_files(domain: Domain) -> list[str]:
+def _list_named_files(domain: Domain) -> list[str]:
     """Return the paths in its XML, including backing files and UEFI variables."""
     files = [disk.path for disk in domain.disks if disk.kind == "file"]
     files += [disk.mirror for disk in domain.disks]
     return list(filter(None, [*files, *(each.path for each in domain.state)]))
 
 
-def _volume_probes(domain: Domain) -> list[Probe]:
+def _make_volume_probes(domain: Domain) -> list[Probe]:
+    """Return a probe for the path of each disk that is a volume in a storage pool."""
     return [
         Probe.of(f"path of {d.source}", *_VIRSH, "vol-path", "--pool", d.pool, "--vol", d.volume)
         for d in domain.disks
@@ -204,7 +220,7 @@ def _volume_probes(domain: Domain) -> list[Probe]:
     ]
 
 
-async def _ask(
+async def _run_probes(
     backend: Backend, probes: Mapping[_Guest, Sequence[Probe]]
 ) -> dict[_Guest, list[str]]:
     """Run the probes of each guest on its node, and return what each has printed."""

@@ -146,7 +146,7 @@ async def test_a_guard_stays_while_the_guest_runs_without_its_file(
     async def predict(*_):
         return (Action(ActionKind.START, "web1", target=target),)
 
-    monkeypatch.setattr(release, "_predict", predict)
+    monkeypatch.setattr(release, "_predict_actions", predict)
     guard = release.Guard("web1", "bravo", "alpha", must_stay=False)
     async with site.backend as backend:
         verdict = await release.examine_release(

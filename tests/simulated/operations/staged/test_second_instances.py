@@ -13,7 +13,7 @@ from backends.model.findings import NO_ANSWER, Facts, ProbeResult
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
-from backends.operations.checks.second_instances import rule_out_copies
+from backends.operations.checks.second_instances import rule_out_second_instances
 from backends.operations.supervising.rescue.absence import has_died, nodes_in_doubt
 from support.operations.states import HEALTHY, OFFLINE, START, STOPPED, with_node, with_vm
 from support.workflow_helpers import found
@@ -145,7 +145,7 @@ async def test_start_needs_consent_if_the_guest_may_run_on_a_silent_node(
 ):
     backend.show(lambda _: cluster)
     backend.cut_off("alpha")
-    _, [doubt] = await rule_out_copies(backend, (), [START])
+    _, [doubt] = await rule_out_second_instances(backend, (), [START])
     assert doubt.needs_consent is needs_consent
 
 
@@ -156,4 +156,4 @@ async def test_maintenance_does_not_end_while_the_guest_runs_on_a_node_that_has_
     cluster = with_node(DOWN, "alpha", **OFFLINE, hypervisor=LibvirtStatus(libvirt))
     backend.show(lambda _: with_vm(cluster, maintenance=True))
     with pytest.raises(Refused, match="alpha"):
-        await rule_out_copies(backend, [resource_commands.release("web1", None)], [])
+        await rule_out_second_instances(backend, [resource_commands.release("web1", None)], [])

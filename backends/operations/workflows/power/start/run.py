@@ -20,7 +20,7 @@ from backends.model.shutdown import START_CLUSTER
 from backends.model.text import all_of, some_of, with_reason
 from backends.operations.checks.facts import Judgement, confirm_facts
 from backends.operations.checks.losses import find_losses, require_accepted
-from backends.operations.checks.second_instances import rule_out_copies
+from backends.operations.checks.second_instances import rule_out_second_instances
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.overview import fit_rows
 from backends.operations.planning.proposal import Proposal
@@ -290,7 +290,7 @@ class _Start:
         for action in actions:
             if why := why_start_fails(backend.cluster, action):
                 raise Refused(why)
-        _, doubts = await rule_out_copies(backend, (), actions)
+        _, doubts = await rule_out_second_instances(backend, (), actions)
         away = tuple(a for a in actions if a.resource in batch and a.target != homes[a.resource])
         await confirm_facts(backend, Judgement(actions=away, not_checked=doubts))
         require_accepted((await find_losses(backend, (), away)).known, ())
