@@ -44,56 +44,122 @@ def list_writes(
     """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
     Raises `BadAnswer`."""
     editor = Editor(cib, replace(new_owner(_RUN, "TIME"), evacuates=evacuates))
-    moved = {vm for command in drafted for vm in _list_moved(command)}
-    beside = [each for each in actions if each.resource not in moved]
-    by_itself = [each.resource for each in beside if each.kind is ActionKind.MIGRATE]
-    acting = {each.primitive for each in beside}
-    trips = Counter(each.resource for each in actions if each.kind is ActionKind.MIGRATE)
+    probes = starmap(history_commands.clear_node_history, safeguards.list_probes(actions))
+    missing_probes = [probe for probe in probes if probe not in drafted]
+    dry_run = _DryRun(editor, cluster, drafted, actions, safeguards, adopted)
+    for step in _group_into_steps(drafted):
+        dry_run.add_step(step)
+    dry_run.revert_remaining_records()
+    return (*missing_probes, *dry_run.commands)
 
-    def own(*resources: str) -> list[Record]:
-        found = (r for r in editor.list_records() if r.run == _RUN or r.key in adopted)
-        return [record for record in found if not resources or record.cause in resources]
 
-    def write(
-        edits: Sequence[Command], taken_back: Sequence[Record] = (), then: Sequence[Command] = ()
-    ) -> Iterator[Command]:
-        edits = (*list_releases(taken_back), *edits)
-        yield from filter(None, [editor.write(edits, taken_back, safeguards.denied, then)])
+class _DryRun:
+    """Applies a draft's steps to a copy of the CIB, and collects the commands that this takes."""
 
-    def guard(migrating: Sequence[str]) -> tuple[Command, ...]:
+    def __init__(
+        self,
+        editor: Editor,
+        cluster: Cluster,
+        drafted: Sequence[Command],
+        actions: Sequence[Action],
+        safeguards: Safeguards,
+        adopted: Collection[tuple[str, str]],
+    ) -> None:
+        self.commands: list[Command] = []
+        self._editor = editor
+        self._cluster = cluster
+        self._safeguards = safeguards
+        self._adopted = adopted
+        moved = {vm for command in drafted for vm in _list_moved(command)}
+        migrating = [action.resource for action in actions if action.kind is ActionKind.MIGRATE]
+        self._trips = Counter(migrating)
+        """How often each VM migrates."""
+        self._unguarded = [vm for vm in migrating if vm not in moved]
+        """The VMs that migrate without a move of their own, and have no safeguards yet."""
+        self._affected = {action.primitive for action in actions if action.resource not in moved}
+        """The resources on which the scheduler acts without a move of their own."""
+        self._placed_later: set[str] = set()
+        """The VMs that a later ban or preference moves. They get their safeguards only then."""
+        for command in drafted:
+            if not command.edit and command.meaning.verb in _PLACING:
+                self._placed_later.update(command.meaning.resources)
+
+    def add_step(self, step: Sequence[Command]) -> None:
+        """Add the edits that share one write, or a single command that is no edit."""
+        moving = _list_moved(step[0])
+        cleared = [vm for command in step for vm in _list_cleared(command)]
+        if moving:
+            self._add_move(step, moving)
+        elif cleared:
+            self._add_clear(step, cleared)
+        elif step[0].edit is not None:
+            self._write(step)
+        else:
+            self._add_plain_command(step[0])
+
+    def revert_remaining_records(self) -> None:
+        """Add the last write, which reverts every temporary setting that is left."""
+        self._write((), reverted=self._list_own_records())
+
+    def _add_move(self, step: Sequence[Command], moving: Sequence[str]) -> None:
+        """Revert what earlier moves have set on other resources, then write the move with its
+        safeguards."""
+        on_others = [each for each in self._list_own_records() if each.cause != each.resource]
+        self._write((), reverted=on_others)
+        self._write((*step, *self._list_guards((*moving, *self._unguarded))))
+        self._unguarded = []
+
+    def _add_clear(self, step: Sequence[Command], cleared: Sequence[str]) -> None:
+        """Write the removal of these VMs' constraints, and revert their safeguards with it."""
+        records = [record for record in self._list_own_records() if record.cause in cleared]
+        # A VM that migrates again still needs its safeguards.
+        spent = [record for record in records if self._trips[record.cause] < 2]
+        self._write((*step, *self._list_guards(self._unguarded)), reverted=spent)
+        self._unguarded = []
+
+    def _add_plain_command(self, command: Command) -> None:
+        """Add a command that is no edit, after the safeguards of the VMs that it may move."""
+        may_move_vms = command.node is None and not probed_by([command])
+        if may_move_vms:
+            self._placed_later.difference_update(command.meaning.resources)
+            due = [vm for vm in self._unguarded if vm not in self._placed_later]
+            self._write(self._list_guards(due), then=[command])
+            self._unguarded = [vm for vm in self._unguarded if vm in self._placed_later]
+        self.commands.append(command)
+        if command.meaning.verb in CONFIGURATION_CHANGES:
+            self._editor.writes += 1  # It raises the epoch that the next patch names.
+
+    def _list_own_records(self) -> list[Record]:
+        """Return the records that this operation has written so far, or adopted."""
+        records = self._editor.list_records()
+        return [record for record in records if record.run == _RUN or record.key in self._adopted]
+
+    def _list_guards(self, migrating: Sequence[str]) -> tuple[Command, ...]:
+        """Return the edits that safeguard the migrations of these VMs."""
+        cluster, safeguards = self._cluster, self._safeguards
         turns = list_turns(safeguards.serialized, migrating)
-        holds = list_holds(cluster, safeguards, migrating, {*acting, *migrating})
+        holds = list_holds(cluster, safeguards, migrating, {*self._affected, *migrating})
         return (*list_overrides(cluster, safeguards, migrating), *turns, *holds)
 
-    probes = starmap(history_commands.clear_node_history, safeguards.list_probes(actions))
-    exact = [each for each in probes if each not in drafted]
-    # A VM that a later ban or preference moves gets its safeguards only then.
-    placing = (e for e in drafted if not e.edit and e.meaning.verb in _PLACING)
-    placed = {vm for each in placing for vm in each.meaning.resources}
-    for step in _group(drafted):
-        first = step[0]
-        if moving := _list_moved(first):
-            exact += write((), [r for r in own() if r.cause != r.resource])
-            exact += write((*step, *guard((*moving, *by_itself))))
-            by_itself = []
-        elif cleared := [vm for each in step for vm in _list_cleared(each)]:
-            spent = [each for each in own(*cleared) if trips[each.cause] < 2]
-            exact += write((*step, *guard(by_itself)), spent)
-            by_itself = []
-        elif first.edit is not None:
-            exact += write(step)
-        else:
-            if first.node is None and not probed_by(step):
-                placed -= {*first.meaning.resources}
-                exact += write(guard([vm for vm in by_itself if vm not in placed]), then=step)
-                by_itself = [vm for vm in by_itself if vm in placed]
-            exact.append(first)
-            editor.writes += first.meaning.verb in CONFIGURATION_CHANGES
-    return (*exact, *write((), own()))
+    def _write(
+        self,
+        edits: Sequence[Command],
+        reverted: Sequence[Record] = (),
+        then: Sequence[Command] = (),
+    ) -> None:
+        """Add one patch that makes these edits and reverts these records, unless it would be empty.
+        `then`: the commands that follow it."""
+        edits = (*list_releases(reverted), *edits)
+        patch = self._editor.write(edits, reverted, self._safeguards.denied, then)
+        if patch is not None:
+            self.commands.append(patch)
 
 
-def _group(drafted: Sequence[Command]) -> Iterator[list[Command]]:
+def _group_into_steps(drafted: Sequence[Command]) -> Iterator[list[Command]]:
+    """Yield the commands in groups that share one write. A command that is no edit stands alone."""
+
     def step_of(numbered: tuple[int, Command]) -> int | str:
+        """Return a key that neighbouring commands share if they are written together."""
         number, command = numbered
         if command.edit is not None and command.edit.write:
             return command.edit.write
@@ -101,13 +167,16 @@ def _group(drafted: Sequence[Command]) -> Iterator[list[Command]]:
             return "protect"
         return "clear" if _list_cleared(command) else number
 
-    return ([command for _, command in step] for _, step in groupby(enumerate(drafted), step_of))
+    for _, step in groupby(enumerate(drafted), step_of):
+        yield [command for _, command in step]
 
 
 def _list_moved(command: Command) -> tuple[str, ...]:
+    """Return the VMs that an edit moves; none for any other command."""
     is_move = command.meaning.verb in (Verb.MOVE, Verb.SET_CONSTRAINT)
     return command.meaning.resources if command.edit and is_move else ()
 
 
 def _list_cleared(command: Command) -> tuple[str, ...]:
+    """Return the VMs whose move constraints an edit removes; none for any other command."""
     return command.meaning.resources if command.edit and command.meaning.verb is Verb.CLEAR else ()

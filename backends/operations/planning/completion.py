@@ -3,65 +3,37 @@
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import Awaitable, Collection, Iterable, Iterator
-from functools import partial
+from collections.abc import Awaitable, Iterable
 
-from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
-from backends.analysis.hosts import why_start_fails
-from backends.analysis.moves.batches import at_once
-from backends.analysis.moves.estimate import about
-from backends.analysis.moves.risks import (
-    automatic_protection,
-    failed_stops,
-    risks,
-    unknown_libvirt,
-)
-from backends.analysis.pauses import warn_of_pauses
 from backends.analysis.preconditions import unprotected
-from backends.analysis.stops import (
-    has_time_to_shut_down,
-    limits_of,
-    stopped_guests,
-    why_migration_fails,
-)
 from backends.audit.impact import audit_moves
 from backends.backend import Backend
-from backends.doctor.advice import adjust_verdict, age_in_words, remarks
+from backends.doctor.advice import adjust_verdict
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
 from backends.model.commands.node_commands import standby
-from backends.model.consent import MigrationTerms
-from backends.model.effects import moved_by
-from backends.model.errors import BadAnswer, VmferryError
-from backends.model.findings import Code, Doubt, Finding, Report, Topic
-from backends.model.impact import Effect
-from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
+from backends.model.errors import VmferryError
+from backends.model.findings import Finding, Report
+from backends.model.plan import ActionKind, Command, Verdict
 from backends.model.record import describe_settings
 from backends.model.replace import replace
-from backends.model.text import bytes_text, some_of
-from backends.operations.checks.bystanders import warn_of_stopped_storage
 from backends.operations.checks.facts import Judgement, find_moves, judge_actions
 from backends.operations.checks.libvirt_down import (
-    warn_of_unknown,
     why_probe_fences,
     why_target_is_fenced,
 )
-from backends.operations.checks.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.checks.protection import with_on_fail_block
-from backends.operations.checks.risks import list_known_risks
-from backends.operations.checks.safeguards import (
-    Safeguards,
-    derive_safeguards,
-    forecast_migrations,
-)
-from backends.operations.planning.commands import list_writes
-from backends.operations.planning.failure_warnings import warn_of_failures
-from backends.operations.planning.migrations import Outlook, describe_safeguards
+from backends.operations.planning.harm import add_losses, add_risks, apply_findings, refuse
+from backends.operations.planning.migrations import add_safeguards
 from backends.operations.planning.overview import add_overview, add_refused_rows
-from backends.operations.planning.pacing import find_pacing, join_commands
-from backends.operations.planning.proposal import AnyProposal, Context, Level, P, Proposal, Remark
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    Context,
+    P,
+    Proposal,
+    Remark,
+)
 from backends.operations.states import require_vm
 
 _MOST_MAIN_COMMANDS = 3
@@ -71,47 +43,63 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     """Add checks, safeguards, risks and exact commands to a draft. Raises what `Backend.simulate`
     raises."""
     if draft.refusal is None:
-        draft = await _check_logins(
-            replace(draft, work=replace(draft.work, bans=list_bans(draft.context.backend.cluster)))
-        )
+        bans = list_bans(draft.context.backend.cluster)
+        draft = replace(draft, work=replace(draft.work, bans=bans))
+        draft = await _check_logins(draft)
     if draft.refusal is not None:
         return add_refused_rows(draft)
-    is_short = len(draft.work.commands) <= _MOST_MAIN_COMMANDS
-    main = draft.briefing.main_commands or (draft.work.commands if is_short else ())
-    is_by_hand = draft.context.backend.writer is None  # a patch cannot be typed, but its edits can
-    main_commands = tuple(command for command in main if is_by_hand or command.edit is None)
+    main_commands = _choose_main_commands(draft)  # Now, before its edits become patches.
+
+    # All three wait for the cluster, so they run at the same time.
     reading = asyncio.create_task(_read_facts(draft))
     facts, audit, draft = await asyncio.gather(
-        reading, _audit(draft, reading), _add_safeguards(_adopt(draft), reading)
+        reading,
+        _audit_moves(draft, reading),
+        add_safeguards(_adopt_abandoned_records(draft), reading),
     )
-    context = draft.context
-    if context.report is not None and facts.report.findings:  # else it covers only these moves
-        context = replace(context, report=facts.report)
-    cluster = with_on_fail_block(context.backend.cluster, draft.migrations.protected)
+    draft = _with_facts(draft, facts)
+
+    # The harm is judged for the cluster as it will be once the safeguards are in place.
+    cluster = with_on_fail_block(draft.context.backend.cluster, draft.migrations.protected)
     cluster = draft.migrations.safeguards.apply_to(cluster)
-    proposal = _apply_findings(
-        cluster, replace(draft, context=context, work=replace(draft.work, facts=facts))
-    )
+    proposal = apply_findings(cluster, draft)
     proposal = await _refuse_fencing(proposal)
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
-    proposal = await _add_losses(_add_risks(cluster, proposal))
+    proposal = add_risks(cluster, proposal)
+    proposal = await add_losses(proposal)
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
+
     proposal = add_overview(cluster, proposal)
-    return replace(
-        proposal,
-        briefing=replace(
-            proposal.briefing,
-            warnings=tuple(dict.fromkeys((*proposal.briefing.warnings, *audit.warnings))),
-            improvements=audit.improvements,
-            main_commands=main_commands,
-        ),
-        stakes=replace(
-            proposal.stakes,
-            words=draft.stakes.words or _list_words(cluster, proposal),
-        ),
+    briefing = replace(
+        proposal.briefing,
+        warnings=tuple(dict.fromkeys((*proposal.briefing.warnings, *audit.warnings))),
+        improvements=audit.improvements,
+        main_commands=main_commands,
     )
+    words = draft.stakes.words or _list_words(cluster, proposal)
+    return replace(proposal, briefing=briefing, stakes=replace(proposal.stakes, words=words))
+
+
+def _choose_main_commands(draft: AnyProposal) -> tuple[Command, ...]:
+    """Return the commands that are shown without the details: those that the draft names, or all if
+    they are few."""
+    commands = draft.briefing.main_commands
+    if not commands and len(draft.work.commands) <= _MOST_MAIN_COMMANDS:
+        commands = draft.work.commands
+    if draft.context.backend.writer is None:
+        return commands  # Read-only: the operator cannot type a patch, but can type its edits.
+    return tuple(command for command in commands if command.edit is None)
+
+
+def _with_facts(draft: Proposal[P], facts: Judgement) -> Proposal[P]:
+    """Store the facts in the draft, and bring the doctor's report in its context up to date."""
+    context = draft.context
+    # If there was no report, the new one covers only these moves, and must not pass for a full one.
+    if context.report is not None and facts.report.findings:
+        context = replace(context, report=facts.report)
+    return replace(draft, context=context, work=replace(draft.work, facts=facts))
 
 
 async def with_report(context: Context, *, awaits_jobs: bool = False) -> Context:
@@ -124,10 +112,14 @@ async def with_report(context: Context, *, awaits_jobs: bool = False) -> Context
 
         report = await _await_report(context.backend, examine(context.backend))
         context = replace(context, is_fresh=True)
-    return replace(context, report=replace(report, awaits_jobs=True) if awaits_jobs else report)
+    if awaits_jobs:
+        report = replace(report, awaits_jobs=True)
+    return replace(context, report=report)
 
 
 async def _await_report(backend: Backend, examination: Awaitable[Report]) -> Report:
+    """Wait for the doctor's report. If the examination fails, return one in which no node has
+    answered."""
     try:
         return await examination
     except VmferryError as error:
@@ -136,8 +128,8 @@ async def _await_report(backend: Backend, examination: Awaitable[Report]) -> Rep
 
 
 def advise(context: Context, verdict: Verdict) -> Verdict:
-    """Return the verdict with the doctor's findings, for VMs that have the protection of their
-    move."""
+    """Return the verdict adjusted by the doctor's findings. It assumes that the VMs have the
+    `on-fail=block` which their move will give them."""
     report = context.report or Report(())
     advised = adjust_verdict(context.backend.cluster, verdict, report)
     if not advised.expected_failures:
@@ -182,25 +174,23 @@ async def _refuse_fencing(draft: Proposal[P]) -> Proposal[P]:
     refusal = refusal or await why_probe_fences(backend, draft.work.commands)
     if refusal is None:
         return draft
-    return replace(
-        draft,
-        work=replace(draft.work, commands=()),
-        briefing=replace(draft.briefing, main_commands=(), forecast=(), risks=()),
-        refusal=refusal,
-    )
+    return refuse(draft, refusal)
 
 
 async def _read_facts(draft: AnyProposal) -> Judgement:
-    """Without a report of the doctor, only the draft's own moves are examined. That is not enough
-    if a VM moves twice, or if another is stopped or started for them."""
+    """Ask the nodes whether the draft's moves and starts can succeed. Without a report of the
+    doctor, examine as little as is needed."""
     context = draft.context
-    own = find_moves(context.backend.cluster, draft.work.actions)
-    targets = {move.resource: move.target or "" for move in own}
-    touched = {*draft.stakes.stopped, *(each.resource for each in draft.work.actions)}
-    has_others = any(map(context.backend.cluster.vm, touched - {*targets}))
-    if own and (has_others or any(targets[move.resource] != move.target for move in own)):
+    cluster, actions = context.backend.cluster, draft.work.actions
+    moves = find_moves(cluster, actions)
+    targets = {move.resource: move.target or "" for move in moves}
+    touched = {*draft.stakes.stopped, *(action.resource for action in actions)}
+    affects_other_vms = any(cluster.vm(name) for name in touched if name not in targets)
+    moves_a_vm_twice = any(targets[move.resource] != move.target for move in moves)
+    if moves and (affects_other_vms or moves_a_vm_twice):
+        # To examine only these moves would not be enough.
         context = await with_report(context)
-    elif own and context.report is None:
+    elif moves and context.report is None:
         from backends.doctor.examine import examine_moves
 
         report = await _await_report(context.backend, examine_moves(context.backend, targets))
@@ -216,7 +206,9 @@ async def _read_facts(draft: AnyProposal) -> Judgement:
     )
 
 
-async def _audit(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditChange:
+async def _audit_moves(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditChange:
+    """Ask the audit how the draft changes the cluster's ability to survive a node's failure.
+    `beside`: the task that reads the facts meanwhile."""
     if draft.work.audited is None:
         return AuditChange()
     in_standby = standby(draft.name, on=True) in draft.work.commands
@@ -227,18 +219,18 @@ async def _audit(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditCh
 
 
 def expect_protection(context: Context, vms: Iterable[str], *, permanent: bool) -> Cluster:
-    """Return the cluster as the queue will find it: only protected VMs migrate in parallel."""
+    """Return the cluster as if these VMs already had the `on-fail=block` that their moves will give
+    them. `permanent`: the operator has asked to set it on all of them."""
     cluster = context.backend.cluster
-    names = [
-        name
-        for name in vms
-        if permanent
-        or (context.policy.protect and unprotected(cluster, require_vm(cluster, name)) is None)
-    ]
-    return with_on_fail_block(cluster, names)
+    protected: list[str] = []
+    if permanent:
+        protected = list(vms)
+    elif context.policy.protect:
+        protected = [vm for vm in vms if unprotected(cluster, require_vm(cluster, vm)) is None]
+    return with_on_fail_block(cluster, protected)
 
 
-def _adopt(draft: Proposal[P]) -> Proposal[P]:
+def _adopt_abandoned_records(draft: Proposal[P]) -> Proposal[P]:
     """Plan to revert the abandoned records that belong to the draft's VMs."""
     names = {draft.name, *(action.resource for action in draft.work.actions)}
     records = draft.context.backend.cluster.records
@@ -259,229 +251,19 @@ def _adopt(draft: Proposal[P]) -> Proposal[P]:
     )
 
 
-async def _add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Proposal[P]:
-    """Add protection and forecast, and the other guests that a failure would stop all the same."""
-    context, backend = draft.context, draft.context.backend
-    terms = MigrationTerms(context.policy, draft.migrations.protected, draft.stakes.stopped)
-    forecasts = await forecast_migrations(
-        backend, context.journal, draft.work.actions, terms, limit=draft.migrations.at_once
-    )
-    safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(draft.work.commands))
-    limit = draft.migrations.at_once or at_once(backend.cluster)
-    if len(safeguards.vms) > limit:
-        await reading  # It finds out which VMs are on DRBD.
-    pacing = (await find_pacing(backend, safeguards, limit)).without(_list_entangled(draft))
-    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, limit, pacing.sizes)
-    terms = replace(terms, risks=list_known_risks(safeguards))
-    try:
-        joined = join_commands(backend.cluster, draft.work.commands, pacing)
-        commands = await _list_writes(
-            replace(draft, work=replace(draft.work, commands=tuple(joined))), safeguards
-        )
-    except BadAnswer as error:
-        safeguards = Safeguards()
-        terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
-        outlook = Outlook(warnings=(f"no migration can be protected: {error.text}",))
-        commands = await _list_writes(draft, safeguards)
-    failures = await warn_of_failures(backend, safeguards, draft.migrations.verdicts)
-    storage = await warn_of_stopped_storage(
-        backend, draft.work.actions, moved_by(draft.work.commands)
-    )
-    # The notes of many VMs would hide the warnings.
-    shown = len(outlook.notes) if len(safeguards.vms) == 1 else 0
-    later = [_TUNED_LATER] if draft.traits.in_turns and safeguards.vms else []
-    draft = replace(
-        draft,
-        work=replace(draft.work, commands=commands),
-        migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
-    )
-    return replace(
-        draft,
-        briefing=draft.briefing.plus(
-            forecast=[*outlook.notes[:shown], *_describe_total(draft)],
-            risks=[*outlook.notes[shown:], *outlook.routine, *later],
-            warnings=[*outlook.warnings, *storage, *failures],
-        ),
-    )
-
-
-def _list_entangled(draft: AnyProposal) -> set[str]:
-    """Return the VMs whose moves need room from another, or are more than a live migration."""
-    plain = (VerdictKind.LIVE, VerdictKind.NO_ROOM)
-    others = (
-        vm
-        for verdict in draft.migrations.verdicts
-        if verdict.kind not in plain
-        for vm in verdict.vms
-    )
-    return {*draft.table.given_room, *others}
-
-
-def _describe_total(proposal: AnyProposal) -> Iterator[str]:
-    forecasts = proposal.migrations.safeguards.forecasts
-    if len(forecasts) < (1 if proposal.traits.in_turns else 2):
-        return
-    if proposal.duration_s is not None:
-        rest = ", there and back, plus the reboots" if proposal.traits.in_turns else ""
-        yield f"the migrations take {about(proposal.duration_s)}{rest}"
-    elif unknown := [each.vm for each in forecasts if each.copied_bytes is None or each.option]:
-        yield f"not known how long the migrations take: no forecast for {some_of(unknown)}"
-    else:
-        size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
-        rest = ", there and back" if proposal.traits.in_turns else ""
-        yield f"the migrations have up to {size} to copy{rest}"
-
-
-_TUNED_LATER = "each migration gets a timeout and options that fit its guest when it begins"
-
-
-async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Command, ...]:
-    if not (safeguards.vms or draft.work.adopted or any(each.edit for each in draft.work.commands)):
-        return draft.work.commands
-    backend, adopted = draft.context.backend, {each.key for each in draft.work.adopted}
-    cib, cluster = await backend.configuration(), backend.cluster
-    given = (cib, cluster, draft.work.commands, draft.work.actions, safeguards, adopted)
-    write = partial(list_writes, evacuates=draft.work.evacuates)
-    return await run_in_thread(write, *given)
-
-
-def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
-    """Add the migrations that the doctor expects to fail, and the guests that stop."""
-    facts, report = draft.work.facts, draft.work.facts.report
-    predicted = Verdict((), "", VerdictKind.LIVE, actions=find_moves(cluster, draft.work.actions))
-    whole = adjust_verdict(cluster, predicted, report)
-    verdicts = tuple(
-        adjust_verdict(cluster, verdict, report) for verdict in draft.migrations.verdicts
-    )
-    if (refusal := facts.refusal) is not None:
-        refused = (
-            replace(each, kind=VerdictKind.REFUSED, reasons=(refusal,), reboots=())
-            for each in verdicts
-        )
-        verdicts = tuple(refused)
-        return replace(
-            draft,
-            work=replace(draft.work, commands=()),
-            migrations=replace(draft.migrations, verdicts=verdicts),
-            briefing=replace(draft.briefing, main_commands=(), forecast=(), risks=()),
-            refusal=refusal,
-        )
-    relevant = _drop_shortages(report, draft.table.given_room)
-    warnings = [f"the doctor: {remark}" for remark in remarks(predicted, relevant)]
-    if (warnings or whole.reasons) and (age := age_in_words(report, time.time())):
-        warnings.append(age)
-    if verdicts:
-        failures, stopped = [], [vm for verdict in verdicts for vm in verdict.reboots]
-    else:
-        failures = [Remark(reason, Level.HARM) for reason in whole.reasons]
-        stopped = [*stopped_guests(cluster, draft.work.actions), *whole.reboots]
-    return replace(
-        draft,
-        migrations=replace(
-            draft.migrations,
-            verdicts=verdicts,
-            expected_failures=whole.expected_failures,
-        ),
-        briefing=replace(
-            draft.briefing,
-            effects=(*failures, *draft.briefing.effects),
-            warnings=(*draft.briefing.warnings, *facts.warnings, *warnings),
-            not_checked=(*draft.briefing.not_checked, *map(str, facts.not_checked)),
-        ),
-        stakes=replace(
-            draft.stakes,
-            needs_unchecked=draft.stakes.needs_unchecked or facts.needs_consent,
-            stopped=tuple(dict.fromkeys((*draft.stakes.stopped, *stopped))),
-        ),
-    )
-
-
-def _drop_shortages(report: Report, vms: Collection[str]) -> Report:
-    """Drop the findings that these VMs lack ordinary memory now. If they would still lack it in
-    their turn, the overview says so."""
-    kept = (
-        each
-        for each in report.findings
-        if each.vm not in vms
-        or (each.topic, each.check, each.impact.migration) != (Topic.MEMORY, "room", Effect.RISKY)
-    )
-    return replace(report, findings=tuple(kept)) if vms else report
-
-
-def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
-    """Add what may go wrong with its stops, starts and live migrations."""
-    actions = draft.work.actions
-    targets = {a.resource: a.target for a in reversed(actions) if a.kind is ActionKind.MIGRATE}
-    live = [vm for vm in cluster.vms if vm.id in targets and vm.id not in draft.stakes.stopped]
-    doubts = (each for each in draft.work.facts.report.findings if each.doubt is Doubt.CANNOT_ASK)
-    unanswered = {each.node for each in doubts if each.node and each.code is Code.NO_ANSWER}
-    standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
-    # A shutdown of the cluster resumes paused guests, and judges their time itself.
-    stopped = () if draft.traits.stops_cluster else draft.stakes.stopped
-    shut_down = [vm for vm in stopped if vm not in draft.stakes.powered_off]
-    hurried = [vm for vm in shut_down if not has_time_to_shut_down(cluster.vm(vm))]
-    ordinary_limits = limits_of(cluster, (vm for vm in shut_down if vm not in hurried))
-    warnings = (
-        *warn_of_pauses(cluster, targets, stopped),
-        *limits_of(cluster, hurried),
-        *filter(None, (why_start_fails(cluster, action) for action in actions)),
-        *(
-            f"the migration of {action.resource} is expected to fail: {why}"
-            for action in actions
-            if (why := why_migration_fails(cluster, action))
-        ),
-        *unknown_libvirt(cluster, actions, unanswered),
-        *warn_of_unknown(cluster, actions),
-        *(risk for risk in risks(cluster, live, targets) if risk not in standing),
-    )
-    return replace(
-        draft,
-        briefing=replace(
-            draft.briefing,
-            warnings=(*warnings, *draft.briefing.warnings),
-            risks=(*draft.briefing.risks, *ordinary_limits, *standing),
-        ),
-    )
-
-
-async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
-    """Add what guests lose when they stop, start or move. Refuse a stop for a failing start."""
-    within_s = URGENT_WITHIN_S if draft.traits.is_urgent else WITHIN_S
-    losses = await find_losses(
-        draft.context.backend,
-        draft.stakes.stopped,
-        draft.work.actions,
-        draft.work.facts.report,
-        within_s,
-        returning=draft.traits.in_turns,
-        restarting=draft.restarting,
-    )
-    if losses.refusal is not None and not draft.traits.is_urgent:
-        return replace(draft, refusal=losses.refusal)
-    return replace(
-        draft,
-        briefing=replace(
-            draft.briefing,
-            warnings=(*losses.warnings, *draft.briefing.warnings),
-            not_checked=(*draft.briefing.not_checked, *map(str, losses.not_checked)),
-        ),
-        stakes=replace(
-            draft.stakes,
-            losses=(*draft.stakes.losses, *losses.known),
-            needs_unchecked=draft.stakes.needs_unchecked
-            or any(e.needs_consent for e in losses.not_checked),
-        ),
-    )
-
-
 def _list_words(cluster: Cluster, proposal: AnyProposal) -> tuple[str, ...]:
-    """Return what may be typed to consent. The name of a node never accepts the stop of a guest."""
-    is_of_node = cluster.node(proposal.name) is not None and cluster.vm(proposal.name) is None
-    name = "" if is_of_node and proposal.stakes.stopped else proposal.name
-    return (*filter(None, [name]), _confirmation_word(proposal))
+    """Return what may be typed to consent: the name of the VM or node, or a general word."""
+    name, word = proposal.name, _choose_general_word(proposal)
+    if not name:
+        return (word,)
+    is_node = cluster.node(name) is not None and cluster.vm(name) is None
+    if is_node and proposal.stakes.stopped:
+        return (word,)  # The name of a node never accepts the stop of a guest.
+    return (name, word)
 
 
-def _confirmation_word(proposal: AnyProposal) -> str:
+def _choose_general_word(proposal: AnyProposal) -> str:
     """Return the word that confirms the plan: STOP if a guest stays down, otherwise REBOOT."""
-    last = {action.resource: action.kind for action in proposal.work.actions}
-    return "STOP" if ActionKind.STOP in map(last.get, proposal.stakes.stopped) else "REBOOT"
+    last_action = {action.resource: action.kind for action in proposal.work.actions}
+    stays_down = any(last_action.get(vm) is ActionKind.STOP for vm in proposal.stakes.stopped)
+    return "STOP" if stays_down else "REBOOT"

@@ -24,15 +24,18 @@ from backends.operations.checks.safeguards import Safeguards, choose_safeguards
 async def warn_of_failures(
     backend: Backend, safeguards: Safeguards, verdicts: Sequence[Verdict]
 ) -> tuple[str, ...]:
-    """Return the warnings for all these moves. Raises what `Backend.simulate` raises."""
+    """Return warnings that name the other guests which a failure of these moves would stop. Raises
+    what `Backend.simulate` raises."""
 
     async def ask(verdict: Verdict) -> tuple[str, ...]:
+        """Simulate the failures of one move with its safeguards, and return the warnings."""
         move = moves(dict.fromkeys(verdict.vms, verdict.node))
         guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
         first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)
         return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
 
     async def ask_group(alike: Sequence[Verdict]) -> tuple[str, ...]:
+        """Return the warnings for similar moves. If the first has none, skip the others."""
         warnings = await ask(alike[0])
         if not warnings:
             return ()
@@ -45,6 +48,8 @@ async def warn_of_failures(
 async def _group_alike(
     backend: Backend, safeguards: Safeguards, verdicts: Sequence[Verdict]
 ) -> list[list[Verdict]]:
+    """Group the moves of independent VMs by source and target. Any other move is a group of its
+    own."""
     plain = [each for each in verdicts if _is_plain(backend, safeguards, each)]
     independent = await _find_independent(backend, plain)
     groups: dict[object, list[Verdict]] = defaultdict(list)

@@ -1,127 +1,133 @@
-"""What a plan says of its migrations: how long they take, and how they are safeguarded. Pure."""
+"""Completes a draft's live migrations: their safeguards, their forecast and the exact writes."""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Iterator
+from functools import partial
 
-from msgspec import Struct
-
-from backends.analysis.moves.batches import needs_own_batch
-from backends.analysis.moves.estimate import (
-    AUTO_CONVERGE,
-    PARALLEL,
-    busy_text,
-    estimate_text,
-    estimate_total_s,
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.batches import at_once
+from backends.analysis.moves.estimate import about
+from backends.backend import Backend
+from backends.model.consent import MigrationTerms
+from backends.model.effects import moved_by
+from backends.model.errors import BadAnswer
+from backends.model.plan import Command, VerdictKind
+from backends.model.replace import replace
+from backends.model.text import bytes_text, some_of
+from backends.operations.checks.bystanders import warn_of_stopped_storage
+from backends.operations.checks.risks import list_known_risks
+from backends.operations.checks.safeguards import (
+    Safeguards,
+    derive_safeguards,
+    forecast_migrations,
 )
-from backends.model.cluster import Cluster
-from backends.model.migration import MigrationPolicy, pause_text
-from backends.model.text import some_of
-from backends.operations.checks.protection import with_on_fail_block
-from backends.operations.checks.risks import list_exposed
-from backends.operations.checks.safeguards import Safeguard, Safeguards
-from backends.operations.checks.turns import describe_risks
+from backends.operations.planning.commands import list_writes
+from backends.operations.planning.failure_warnings import warn_of_failures
+from backends.operations.planning.outlook import Outlook, describe_safeguards
+from backends.operations.planning.pacing import find_pacing, join_commands
+from backends.operations.planning.proposal import (
+    AnyProposal,
+    P,
+    Proposal,
+    Work,
+)
 
-_OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which throttles the guest if the migration needs that",
-    PARALLEL: "parallel streams",
-}
-
-
-class Outlook(Struct, frozen=True):
-    total_s: float | None = None
-    """From the first move to the last arrival."""
-    notes: tuple[str, ...] = ()
-    routine: tuple[str, ...] = ()
-    """The sentences that apply to every move."""
-    warnings: tuple[str, ...] = ()
+_TUNED_LATER = "each migration gets a timeout and options that fit its guest when it begins"
 
 
-def describe_safeguards(
-    cluster: Cluster,
-    safeguards: Safeguards,
-    policy: MigrationPolicy,
-    limit: int,
-    independent: Collection[str],
-) -> Outlook:
-    """Word the safeguards. `limit`: how many may leave a node at once. `independent`: the VMs that
-    take the next free slot."""
-    if not safeguards.vms:
-        return Outlook()
-    forecasts, exposed = safeguards.forecasts, list_exposed(cluster, safeguards)
-    notes, routine = [*_describe_tuning(safeguards.vms)], [_describe_steering(safeguards.vms)]
-    if len(forecasts) == 1 and not forecasts[0].option:
-        notes.insert(0, estimate_text(forecasts[0]))
-    protection = [*_describe_protection(safeguards.vms, exposed)]
-    if safeguards.permanent:
-        notes += protection
+async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Proposal[P]:
+    """Add the protection and forecast of the draft's migrations, and turn its commands into exact
+    writes. `reading`: the task that reads the facts meanwhile."""
+    context, work = draft.context, draft.work
+    backend = context.backend
+    terms = MigrationTerms(context.policy, draft.migrations.protected, draft.stakes.stopped)
+    forecasts = await forecast_migrations(
+        backend, context.journal, work.actions, terms, limit=draft.migrations.at_once
+    )
+    safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(work.commands))
+
+    limit = draft.migrations.at_once or at_once(backend.cluster)
+    if len(safeguards.vms) > limit:
+        await reading  # It finds out which VMs are on DRBD.
+    pacing = await find_pacing(backend, safeguards, limit)
+    pacing = pacing.without(_list_entangled(draft))
+    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, limit, pacing.sizes)
+    terms = replace(terms, risks=list_known_risks(safeguards))
+
+    try:
+        joined = tuple(join_commands(backend.cluster, work.commands, pacing))
+        commands = await _make_exact_commands(backend, replace(work, commands=joined), safeguards)
+    except BadAnswer as error:
+        # The safeguards cannot be written into this CIB. Plan without them, and say so.
+        safeguards = Safeguards()
+        terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
+        outlook = Outlook(warnings=(f"no migration can be protected: {error.text}",))
+        commands = await _make_exact_commands(backend, work, safeguards)
+
+    failures = await warn_of_failures(backend, safeguards, draft.migrations.verdicts)
+    storage = await warn_of_stopped_storage(backend, work.actions, moved_by(work.commands))
+    draft = replace(
+        draft,
+        work=replace(work, commands=commands),
+        migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
+    )
+    return _add_outlook_to_briefing(draft).with_warnings(*storage, *failures)
+
+
+def _add_outlook_to_briefing(draft: Proposal[P]) -> Proposal[P]:
+    """Sort the sentences about the migrations into forecast, warnings and details."""
+    outlook, migrating = draft.migrations.outlook, draft.migrations.safeguards.vms
+    if len(migrating) == 1:
+        briefing = draft.briefing.plus(forecast=outlook.notes)
     else:
-        routine = protection + routine
-    blocking = with_on_fail_block(cluster, safeguards.protected)
-    alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)} | safeguards.tied
-    return Outlook(
-        total_s=estimate_total_s(forecasts, alone, limit, independent),
-        notes=tuple(notes),
-        routine=tuple(routine),
-        warnings=tuple(_list_warnings(safeguards, policy, exposed)),
+        briefing = draft.briefing.plus(risks=outlook.notes)  # So many would hide the warnings.
+    briefing = briefing.plus(
+        forecast=_describe_total(draft), warnings=outlook.warnings, risks=outlook.routine
     )
+    if draft.traits.in_turns and migrating:
+        briefing = briefing.plus(risks=[_TUNED_LATER])
+    return replace(draft, briefing=briefing)
 
 
-def _list_warnings(
-    safeguards: Safeguards, policy: MigrationPolicy, exposed: Sequence[str]
-) -> Iterator[str]:
-    if busy := [each for each in safeguards.forecasts if each.is_busy]:
-        yield busy_text(busy)
-    yield from (estimate_text(each) for each in safeguards.forecasts if each.option)
-    if policy.protect:
-        obstacles = {s.vm: s.obstacle for s in safeguards.vms if s.obstacle and s.vm in exposed}
-        for why, names in _group(obstacles):
-            yield f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
-    if safeguards.doubt and exposed:
-        yield (
-            f"{safeguards.doubt}. If they forbid on-fail=block, a failed migration may restart "
-            "the guest"
-        )
-    for each in safeguards.companions:
-        yield from describe_risks(each)
+def _list_entangled(draft: AnyProposal) -> set[str]:
+    """Return the VMs whose moves need room from another, or are more than a live migration."""
+    entangled = set(draft.table.given_room)
+    for verdict in draft.migrations.verdicts:
+        if verdict.kind not in (VerdictKind.LIVE, VerdictKind.NO_ROOM):
+            entangled.update(verdict.vms)
+    return entangled
 
 
-def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
-    for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
-        if text:
-            yield f"for this move only, vmferry gives {names} {text}"
+def _describe_total(proposal: AnyProposal) -> Iterator[str]:
+    """Yield how long all migrations take together, or else how much they have to copy."""
+    forecasts = proposal.migrations.safeguards.forecasts
+    if not forecasts:
+        return
+    if len(forecasts) == 1 and not proposal.traits.in_turns:
+        return  # Its own forecast is the total.
+    if proposal.duration_s is not None:
+        rest = ", there and back, plus the reboots" if proposal.traits.in_turns else ""
+        yield f"the migrations take {about(proposal.duration_s)}{rest}"
+    elif unknown := [each.vm for each in forecasts if each.copied_bytes is None or each.option]:
+        yield f"not known how long the migrations take: no forecast for {some_of(unknown)}"
+    else:
+        size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
+        rest = ", there and back" if proposal.traits.in_turns else ""
+        yield f"the migrations have up to {size} to copy{rest}"
 
 
-def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
-    if protected := [each.vm for each in planned if each.protect]:
-        how_long = " for this move" if {*protected} & {*exposed} else ""
-        yield (
-            f"protected by on-fail=block{how_long}, so if a migration fails, the guest keeps "
-            "running where it is and vmferry clears the failure"
-            + (f" ({some_of(protected)})" if len(protected) < len(planned) else "")
-        )
-
-
-def _describe_steering(planned: Sequence[Safeguard]) -> str:
-    budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
-    limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
-    abort = (
-        "; a migration that cannot finish is aborted in time"
-        if any(each.obstacle is None for each in planned)
-        else ""
+async def _make_exact_commands(
+    backend: Backend, work: Work, safeguards: Safeguards
+) -> tuple[Command, ...]:
+    """Return a draft's commands with its edits and safeguards as patches of the current CIB. Raises
+    `BadAnswer`."""
+    has_edits = any(command.edit for command in work.commands)
+    if not (safeguards.vms or work.adopted or has_edits):
+        return work.commands
+    adopted = {record.key for record in work.adopted}
+    cib = await backend.configuration()
+    write = partial(list_writes, evacuates=work.evacuates)
+    return await run_in_thread(
+        write, cib, backend.cluster, work.commands, work.actions, safeguards, adopted
     )
-    return f"vmferry may raise the allowed downtime to {limits}{abort}"
-
-
-def _tuning_text(safeguard: Safeguard) -> str:
-    timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
-    return " and ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
-
-
-def _group(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield each distinct text with the names of its VMs."""
-    groups: dict[str, list[str]] = defaultdict(list)
-    for vm, text in texts.items():
-        groups[text].append(vm)
-    return ((text, some_of(vms)) for text, vms in groups.items())

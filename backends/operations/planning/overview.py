@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import product
 
-from backends.analysis.moves.capacity import Capacity, Pool, pool
 from backends.analysis.moves.estimate import busy_text
-from backends.analysis.moves.footprint import needed_bytes, on_arrival
 from backends.analysis.stops import why_migration_fails
 from backends.doctor.advice import failures, in_words
 from backends.model.cluster import VM, Cluster
@@ -17,92 +14,116 @@ from backends.model.migration import Estimate
 from backends.model.overview import Fate, Memory, Overview, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
-from backends.model.text import bytes_text, rate_text, some_of
-from backends.operations.planning.proposal import AnyProposal, Level, P, Proposal, Remark
-
-_MIGRATING = (Fate.LIVE, Fate.BUSY, Fate.RETURNS)
+from backends.model.text import rate_text, some_of
+from backends.operations.planning.node_memory import (
+    find_peaks,
+    mark_misfits,
+    sum_memory,
+    warn_of_growth,
+)
+from backends.operations.planning.proposal import AnyProposal, Briefing, Level, P, Proposal, Remark
 
 
 def add_overview(cluster: Cluster, proposal: Proposal[P]) -> Proposal[P]:
     """Add the overview to a completed proposal, in place of its sentences about single VMs."""
     busy = _find_busy(proposal)
     rows = _list_rows(cluster, proposal, busy)
-    proposal = replace(
-        proposal,
-        table=replace(proposal.table, fixable=tuple(row.vm for row in rows if row.is_fixable)),
-    )
-    proposal = proposal.with_warnings(*_warn_of_growth(cluster, proposal, rows))
-    is_wanted = proposal.table.editable or proposal.table.rows or proposal.table.node_rows
-    if not is_wanted and (len(rows) < 2 or proposal.migrations.verdicts):
-        return proposal
+    table = replace(proposal.table, fixable=tuple(row.vm for row in rows if row.is_fixable))
+    proposal = proposal.with_warnings(*warn_of_growth(cluster, proposal, rows))
+    if not _needs_overview(proposal, rows):
+        return replace(proposal, table=table)
+
     if proposal.traits.in_turns:
-        memory = tuple(_find_peaks(cluster, proposal))
-        rows = _mark_misfits(cluster, rows, memory, ())
+        memory = tuple(find_peaks(cluster, proposal))
+        rows = mark_misfits(cluster, rows, memory, newcomers=())
     else:
-        memory, rows = fit_rows(cluster, rows, proposal.table.sized, proposal.table.newcomers)
-    # Nothing may hold up a rescue, or the recovery after a fencing. Turns are judged by peaks.
-    asks = not (proposal.traits.is_urgent or proposal.stakes.hazard or proposal.traits.in_turns)
-    targets = {
-        r.target for r in rows if asks and (r.changes_node or r.vm in proposal.table.newcomers)
-    }
-    targets |= {each.node for each in memory if each.while_empty}
-    overfilled = (each.node for each in memory if each.shortage and each.node in targets)
-    needs_memory = not proposal.traits.stops_cluster and any(row.target for row in rows)
-    listed = {row.vm for row in rows}
-    is_steered = all(
-        each.vm in busy for each in proposal.migrations.safeguards.forecasts if each.is_busy
-    )
-    folded = [busy_text([*busy.values()])] if busy and is_steered else []
+        memory, rows = fit_rows(cluster, rows, table.sized, table.newcomers)
+    shows_memory = not proposal.traits.stops_cluster and any(row.target for row in rows)
+    overview = Overview(rows, table.node_rows, memory, shows_memory=shows_memory)
+    overfilled = (*proposal.stakes.overfilled, *_list_overfilled(proposal, overview))
     return replace(
         proposal,
-        table=replace(
-            proposal.table,
-            overview=Overview(rows, proposal.table.node_rows, memory, shows_memory=needs_memory),
-        ),
-        briefing=replace(
-            proposal.briefing,
-            effects=(
-                *_name_bystanders(proposal),
-                *(each for each in proposal.briefing.effects if each.vm not in listed),
-                *dict.fromkeys(_list_side_effects(proposal, rows)),
-            ),
-            warnings=tuple(each for each in proposal.briefing.warnings if each not in folded),
-            risks=(*folded, *proposal.briefing.risks),
-        ),
-        stakes=replace(
-            proposal.stakes,
-            overfilled=tuple(dict.fromkeys((*proposal.stakes.overfilled, *overfilled))),
-        ),
+        table=replace(table, overview=overview),
+        briefing=_fit_briefing_to_rows(proposal, rows, busy),
+        stakes=replace(proposal.stakes, overfilled=tuple(dict.fromkeys(overfilled))),
     )
+
+
+def _needs_overview(proposal: AnyProposal, rows: Sequence[Row]) -> bool:
+    """Return whether the plan is shown as a table rather than as sentences."""
+    table = proposal.table
+    if table.editable or table.rows or table.node_rows:
+        return True
+    if proposal.migrations.verdicts:
+        return False  # The verdict on a single move names the other VMs itself.
+    return len(rows) > 1
+
+
+def _list_overfilled(proposal: AnyProposal, overview: Overview) -> list[str]:
+    """Return the nodes whose lack of memory the operator has to accept."""
+    # A plan in turns is judged by these peaks alone.
+    targets: set[str | None] = {each.node for each in overview.memory if each.while_empty}
+    # Nothing may hold up a rescue, or the recovery after a fencing.
+    cannot_wait = proposal.traits.is_urgent or proposal.stakes.hazard
+    if not cannot_wait and not proposal.traits.in_turns:
+        for row in overview.rows:
+            if row.changes_node or row.vm in proposal.table.newcomers:
+                targets.add(row.target)
+    return [each.node for each in overview.memory if each.shortage and each.node in targets]
+
+
+def _fit_briefing_to_rows(
+    proposal: AnyProposal, rows: Sequence[Row], busy: Mapping[str, Estimate]
+) -> Briefing:
+    """Return the briefing without what the rows repeat, and with what they do not show."""
+    listed = {row.vm for row in rows}
+    effects = (
+        *_name_bystanders(proposal),
+        *(remark for remark in proposal.briefing.effects if remark.vm not in listed),
+        *dict.fromkeys(_list_side_effects(proposal, rows)),
+    )
+    briefing = replace(proposal.briefing, effects=effects)
+    forecasts = proposal.migrations.safeguards.forecasts
+    steers_all = all(each.vm in busy for each in forecasts if each.is_busy)
+    if not (busy and steers_all):
+        return briefing
+    # The rows mark the busy guests, so their warning moves to the details.
+    about_busy = busy_text([*busy.values()])
+    warnings = tuple(text for text in briefing.warnings if text != about_busy)
+    return replace(briefing, warnings=warnings, risks=(about_busy, *briefing.risks))
 
 
 def add_refused_rows(proposal: Proposal[P]) -> Proposal[P]:
-    """List the VMs of a refused plan, if an edit of their rows could make it possible."""
-    cluster, edits = proposal.context.backend.cluster, proposal.context.edits
-    names = {*edits.left_out, *edits.targets, *(row.vm for row in proposal.table.rows)}
-    names |= {vm for verdict in proposal.migrations.verdicts for vm in verdict.vms}
-    staying = {row.vm: row for row in proposal.table.rows if row.fate in (Fate.STAYS, Fate.NO_ROOM)}
-    rows = tuple(
-        Row(vm.id, Fate.LEFT_OUT, vm.node)
-        if vm.id in edits.left_out
-        else staying.get(vm.id, Row(vm.id, Fate.STAYS, vm.node))
-        for vm in cluster.vms
-        if vm.id in names and proposal.table.editable
-    )
-    if not rows and not proposal.table.node_rows:
+    """Give a refused plan an overview, if an edit of its rows could make it possible."""
+    table = proposal.table
+    rows = tuple(_list_refused_rows(proposal)) if table.editable else ()
+    if not rows and not table.node_rows:
         return proposal
-    fixable = _find_fixable(proposal)
-    return replace(
-        proposal,
-        table=replace(
-            proposal.table,
-            overview=Overview(rows, proposal.table.node_rows),
-            fixable=tuple(row.vm for row in rows if row.is_fixable and row.vm in fixable),
-        ),
-    )
+    with_fix = _find_fixable(proposal)
+    fixable = tuple(row.vm for row in rows if row.is_fixable and row.vm in with_fix)
+    table = replace(table, overview=Overview(rows, table.node_rows), fixable=fixable)
+    return replace(proposal, table=table)
+
+
+def _list_refused_rows(proposal: AnyProposal) -> Iterator[Row]:
+    """Yield a row for each VM of a refused plan. All of them stay where they are."""
+    edits, drafted = proposal.context.edits, proposal.table.rows
+    names = {*edits.targets, *(row.vm for row in drafted)}
+    for verdict in proposal.migrations.verdicts:
+        names.update(verdict.vms)
+    staying = {row.vm: row for row in drafted if row.fate in (Fate.STAYS, Fate.NO_ROOM)}
+    for vm in proposal.context.backend.cluster.vms:
+        if vm.id in edits.left_out:
+            yield Row(vm.id, Fate.LEFT_OUT, vm.node)
+        elif vm.id in staying:
+            yield staying[vm.id]  # It has the reason.
+        elif vm.id in names:
+            yield Row(vm.id, Fate.STAYS, vm.node)
 
 
 def _find_fixable(proposal: AnyProposal) -> set[str | None]:
+    """Return the VMs whose configuration does not allow live migration, which `vmferry fix` can
+    change."""
     findings = (proposal.context.report or proposal.work.facts.report).findings
     return {each.vm for each in findings if each.code is Code.NOT_ALLOWED}
 
@@ -128,7 +149,8 @@ def _list_rows(
     actions = defaultdict[str, list[Action]](list)
     for action in proposal.work.actions:
         actions[action.resource].append(action)
-    given, left_out = {row.vm: row for row in proposal.table.rows}, proposal.context.edits.left_out
+    given = {row.vm: row for row in proposal.table.rows}
+    left_out = proposal.context.edits.left_out
     fixable = _find_fixable(proposal)
     rows = []
     for name in dict.fromkeys((*actions, *proposal.stakes.stopped, *given, *sorted(left_out))):
@@ -152,38 +174,51 @@ def _derive_row(
     actions: Sequence[Action],
     busy: Estimate | None,
 ) -> Row | None:
-    if not actions:
-        return (
-            Row(vm.id, Fate.RESTARTS, vm.node, vm.node)
-            if vm.id in proposal.stakes.stopped
-            else None
-        )
-    first, last = actions[0], actions[-1]
-    row = Row(vm.id, Fate.LIVE, first.source or vm.node, first.target)
-    failure = _why_it_fails(cluster, proposal, first)
+    """Return the row that follows from a VM's actions; `None` if nothing happens to its guest."""
     if vm.id in proposal.stakes.stopped:
-        why = "" if vm.id in proposal.stakes.requested else failure or last.reason or ""
-        if last.kind is ActionKind.STOP:
-            return replace(row, fate=Fate.STOPS, target=None, why=why)
-        if row.changes_node and vm.live_migration.possible is False:
-            why = vm.live_migration.reason or why
-        return replace(row, fate=Fate.RESTARTS, target=first.target or last.target, why=why)
+        return _derive_stopped_row(cluster, proposal, vm, actions)
+    if not actions:
+        return None
+    first, last = actions[0], actions[-1]
     if first.kind is not ActionKind.MIGRATE or first.is_blocked:
         return Row(vm.id, Fate.STARTS, target=first.target) if first.revives else None
-    if failure:
-        row = replace(row, fate=Fate.FAILS, why=failure)
-    elif last.target == first.source and not proposal.traits.in_turns:
-        row = replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
-    elif last.target not in (None, first.target) and not (
-        proposal.traits.in_turns or proposal.migrations.verdicts
-    ):
-        row = replace(row, target=last.target, why=f"by way of {first.target}")
-    elif busy is not None:
-        row = replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
+
+    row = Row(vm.id, Fate.LIVE, first.source or vm.node, first.target)
+    if failure := _explain_expected_failure(cluster, proposal, first):
+        return replace(row, fate=Fate.FAILS, why=failure)
+    if not proposal.traits.in_turns:  # In turns, every VM is meant to move more than once.
+        if last.target == first.source:
+            return replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
+        moves_on = last.target not in (None, first.target)
+        if moves_on and not proposal.migrations.verdicts:
+            return replace(row, target=last.target, why=f"by way of {first.target}")
+    if busy is not None:
+        return replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
     return row
 
 
-def _why_it_fails(cluster: Cluster, proposal: AnyProposal, action: Action) -> str | None:
+def _derive_stopped_row(
+    cluster: Cluster, proposal: AnyProposal, vm: VM, actions: Sequence[Action]
+) -> Row:
+    """Return the row of a VM whose guest stops or restarts, with the reason."""
+    if not actions:
+        return Row(vm.id, Fate.RESTARTS, vm.node, vm.node)
+    first, last = actions[0], actions[-1]
+    row = Row(vm.id, Fate.LIVE, first.source or vm.node, first.target)
+    why = ""
+    if vm.id not in proposal.stakes.requested:
+        why = _explain_expected_failure(cluster, proposal, first) or last.reason or ""
+    if last.kind is ActionKind.STOP:
+        return replace(row, fate=Fate.STOPS, target=None, why=why)
+    if row.changes_node and vm.live_migration.possible is False:
+        why = vm.live_migration.reason or why
+    return replace(row, fate=Fate.RESTARTS, target=first.target or last.target, why=why)
+
+
+def _explain_expected_failure(
+    cluster: Cluster, proposal: AnyProposal, action: Action
+) -> str | None:
+    """Return why a migration is expected to fail; `None` if it is not, or for any other action."""
     if action.kind is not ActionKind.MIGRATE:
         return None
     is_expected = action.resource in proposal.migrations.expected_failures
@@ -196,107 +231,11 @@ def fit_rows(
     cluster: Cluster, rows: Sequence[Row], sized: Sequence[VM], newcomers: Collection[str]
 ) -> tuple[tuple[Memory, ...], tuple[Row, ...]]:
     """Return the nodes' memory, and the rows with the VMs marked that do not fit. `sized` and
-    `newcomers`: see `Proposal`."""
+    `newcomers`: see `VmTable`."""
     if by_name := {vm.id: vm for vm in sized}:
         cluster = replace(cluster, vms=tuple(by_name.get(vm.id, vm) for vm in cluster.vms))
-    memory = tuple(_sum_memory(cluster, rows))
-    return memory, _mark_misfits(cluster, rows, memory, newcomers)
-
-
-def _sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
-    """Yield the memory of each node that gains or loses a guest."""
-    capacity = Capacity(cluster)
-    unsized: set[Pool] = set()
-    for row in rows:
-        vm = cluster.vm(row.vm)
-        if vm is None or not (row.changes_node or row.fate in (Fate.STOPS, Fate.STARTS)):
-            continue
-        source = None if row.fate is Fate.STARTS else row.source
-        if source is not None:
-            capacity.vacate(vm, source)
-        if row.target is not None:
-            capacity.take([_arriving(vm, row)], row.target)
-        if vm.memory_bytes is None:
-            unsized.update(pool(vm, node) for node in (source, row.target) if node)
-    for memory in capacity.list_changes():
-        is_partial = (memory.node, memory.huge_pages) in unsized
-        # If the VMs of known size already overfill the node, that must still be shown.
-        yield replace(memory, added=None) if is_partial and not memory.shortage else memory
-
-
-def _arriving(vm: VM, row: Row) -> VM:
-    boots = row.fate is Fate.STARTS or row.fate.stops_guest
-    return on_arrival(vm, is_live=not boots)
-
-
-def _list_moves(actions: Sequence[Action]) -> list[Row]:
-    rows = []
-    for action in actions:
-        fate = Fate.LIVE if action.kind is ActionKind.MIGRATE else Fate.RESTARTS
-        rows.append(Row(action.resource, fate, action.source, action.target))
-    return rows
-
-
-def _warn_of_growth(cluster: Cluster, proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[str]:
-    """Yield a warning if guests fit on their targets only while they use less than they may."""
-    turns = [_list_moves(actions) for _, actions in proposal.work.turns] or [list(rows)]
-    tight: list[Row] = []
-    for moves in turns:
-        for memory in _sum_memory(cluster, moves):
-            if memory.huge_pages or memory.shortage or memory.free_after is None:
-                continue
-            arriving = [row for row in moves if row.changes_node and row.target == memory.node]
-            growing = [row for row in arriving if _measure_growth(cluster, row)]
-            if sum(_measure_growth(cluster, row) for row in growing) > memory.free_after:
-                tight += growing
-    if tight:
-        nodes = some_of(sorted({row.target for row in tight if row.target}))
-        vms = some_of(sorted({row.vm for row in tight}))
-        yield f"{nodes} would not have enough memory if {vms} grew to the configured maximum"
-
-
-def _measure_growth(cluster: Cluster, row: Row) -> int:
-    """Return the bytes by which a guest could outgrow what the plan counts for it."""
-    vm = cluster.vm(row.vm)
-    if vm is None or vm.memory_bytes is None:
-        return 0
-    return vm.memory_bytes - (needed_bytes(_arriving(vm, row)) or 0)
-
-
-def _find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
-    """Yield the memory of each node that takes guests in, during the turn that fills it most."""
-    pools = defaultdict[tuple[str, bool], list[Memory]](list)
-    for node, actions in proposal.work.turns:
-        for each in _sum_memory(cluster, _list_moves(actions)):
-            if each.node != node and (each.added is None or each.added > 0):
-                pools[each.node, each.huge_pages].append(replace(each, while_empty=node))
-    for key in product((node.name for node in cluster.nodes), (False, True)):
-        if turns := pools[key]:
-            yield max(turns, key=lambda each: (each.shortage, each.added is None, each.added))
-
-
-def _mark_misfits(
-    cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory], newcomers: Collection[str]
-) -> tuple[Row, ...]:
-    """Mark the arrivals for which an overfilled node has no room left when their turn comes."""
-    marked = {row.vm: row for row in rows}
-    for full in (each for each in memory if each.shortage):
-        sizes = {
-            row.vm: needed_bytes(_arriving(vm, row)) or 0
-            for row in sorted(rows, key=lambda row: row.fate is Fate.NO_ROOM)
-            if row.target == full.node and full.while_empty in (None, row.source)
-            if row.fate in (*_MIGRATING, Fate.NO_ROOM)
-            or (row.fate is Fate.STARTS and row.vm in newcomers)
-            if (vm := cluster.vm(row.vm)) and bool(vm.on_huge_pages) is full.huge_pages
-        }
-        room = max(0, sum(sizes.values()) - full.shortage)
-        for name, size in sizes.items():
-            if size <= room:
-                room -= size
-            else:
-                why = f"needs {bytes_text(size)}, {bytes_text(room)} left"
-                marked[name] = replace(marked[name], fate=Fate.NO_ROOM, why=why)
-    return tuple(marked.values())
+    memory = tuple(sum_memory(cluster, rows))
+    return memory, mark_misfits(cluster, rows, memory, newcomers)
 
 
 def _list_side_effects(proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[Remark]:
@@ -306,5 +245,7 @@ def _list_side_effects(proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[R
             yield Remark(f"{row.vm} cannot be left out: it is tied to another VM", Level.HARM)
     for verdict in proposal.migrations.verdicts:
         for reason in verdict.reasons:
-            if not any(row.why and row.why in reason and row.vm in reason.split() for row in rows):
+            named = (row for row in rows if row.why and row.vm in reason.split())
+            is_in_a_row = any(row.why in reason for row in named)
+            if not is_in_a_row:
                 yield Remark(reason, Level.CAUTION)

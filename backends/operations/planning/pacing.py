@@ -27,13 +27,17 @@ MOST_IN_ONE_WRITE = 64
 
 
 class Pacing(Struct, frozen=True):
+    """Which moves may be written ahead of their turn, and how many migrate at once."""
+
     sizes: Mapping[str, int] = {}
     """The bytes to copy for each independent VM. Only these VMs may wait in the CIB."""
     limit: int = 1
     """How many VMs may leave or enter a node at once."""
     migration_limit: int | None = None
+    """Pacemaker's own `migration-limit`, if it has one."""
 
     def without(self, vms: Collection[str]) -> Pacing:
+        """Return a copy in which these VMs do not count as independent."""
         sizes = {vm: size for vm, size in self.sizes.items() if vm not in vms}
         return Pacing(sizes, self.limit, self.migration_limit)
 
@@ -41,16 +45,20 @@ class Pacing(Struct, frozen=True):
         """Join the leading batches of independent VMs. Return their VMs, and for which VM each one
         waits. Both are empty unless at least two batches can be joined."""
         trips: dict[str, Trip] = {}
-        counts: list[int] = []
+        batch_ends: list[int] = []
         for batch in batches:
-            if not batch.keys() <= self.sizes.keys() or batch.keys() & trips.keys():
+            are_independent = all(vm in self.sizes for vm in batch)
+            repeats_a_vm = any(vm in trips for vm in batch)
+            if not are_independent or repeats_a_vm:
                 break
             if len(trips) + len(batch) > MOST_IN_ONE_WRITE:
                 break
             trips |= batch
-            counts.append(len(trips))
+            batch_ends.append(len(trips))
         lanes = fill_lanes(trips, self.sizes, self.limit)
-        whole = [count for count in counts if count <= sum(map(len, lanes))]
+        # The lanes may not take all VMs, and a batch is never split.
+        taken = sum(len(lane) for lane in lanes)
+        whole = [end for end in batch_ends if end <= taken]
         if len(whole) < 2:
             return [], {}
         vms = [*trips][: whole[-1]]
@@ -64,7 +72,8 @@ async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> P
     check right before it."""
     if limit == 1 and backend.cluster.migration_limit != 1:
         return Pacing()  # Whoever asks for one at a time wants each checked before the next begins.
-    cluster, sizes = safeguards.apply_to(backend.cluster), {}
+    cluster = safeguards.apply_to(backend.cluster)
+    sizes = {}
     for each in safeguards.vms:
         vm = cluster.vm(each.vm)
         if vm is None or not each.protect or needs_own_batch(vm):
@@ -78,11 +87,14 @@ async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> P
 
 
 def _may_be_on_drbd(backend: Backend, vm: str) -> bool:
+    """Return whether the VM has a disk on DRBD, or its disks are not known."""
     disks = backend.drbd_disks.get(vm)
     return disks is None or bool(disks.minors)
 
 
 async def _may_serialize(backend: Backend, vms: Sequence[str]) -> bool:
+    """Return whether there are several VMs, and this user may write the constraints that make them
+    take turns."""
     if len(vms) < 2:
         return False
     return await may_send(backend, [constraint_commands.take_turns(dict.fromkeys(vms[1:], vms[0]))])
@@ -103,21 +115,33 @@ def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) 
         own = []
         while rest and _is_part_of_move(rest[0]) and {*rest[0].meaning.resources} <= {*vms}:
             own.append(rest.pop(0))
-        moves = [each for each in own if _read_targets(each)]
-        targets = {vm: node for each in moves for vm, node in _read_targets(each).items()}
-        keep = any(each.edit and each.edit.lasts for each in moves)
-        write = [
-            constraint_commands.moves(targets, keep=keep),
-            constraint_commands.take_turns(turns),
-        ]
-        joined += _join_refreshes(cluster, probed_by(own))
-        joined += edit_marks.together(f"move {vms[0]}", write)
-        joined += [each for each in own if each.meaning.verb is Verb.CLEAR]
-        places |= targets
+        joined += _merge_moves(cluster, own, turns, f"move {vms[0]}")
+        for command in own:
+            places |= _read_targets(command)
     return joined
 
 
+def _merge_moves(
+    cluster: Cluster, commands: Sequence[Command], turns: Mapping[str, str], write_name: str
+) -> list[Command]:
+    """Return the commands of several batches as those of one: the refreshes, a single write with
+    all moves, and the clears. `turns`: for which VM each VM waits."""
+    moves = [command for command in commands if _read_targets(command)]
+    targets: dict[str, str] = {}
+    for move in moves:
+        targets |= _read_targets(move)
+    keep = any(move.edit and move.edit.lasts for move in moves)
+    write = [constraint_commands.moves(targets, keep=keep), constraint_commands.take_turns(turns)]
+    return [
+        *_join_refreshes(cluster, probed_by(commands)),
+        *edit_marks.together(write_name, write),
+        *(command for command in commands if command.meaning.verb is Verb.CLEAR),
+    ]
+
+
 def _join_refreshes(cluster: Cluster, probed: Iterable[tuple[str, str | None]]) -> list[Command]:
+    """Return commands that clear the history of these pairs of VM and node, combined where that is
+    possible."""
     stays = [(vm, node) for vm, node in probed if node is not None]
     deletions = list_deletions(cluster, stays)
     rest = [each for each in stays if each not in probed_by(deletions)]
@@ -138,9 +162,11 @@ def _read_batches(drafted: Sequence[Command], places: Mapping[str, str]) -> list
 
 
 def _is_part_of_move(command: Command) -> bool:
+    """Return whether the command is a move, or a refresh or clear such as surround one."""
     return bool(_read_targets(command)) or command.meaning.verb in (Verb.REFRESH, Verb.CLEAR)
 
 
 def _read_targets(command: Command) -> dict[str, str]:
+    """Return the target of each VM that an edit moves; empty for any other command."""
     edit = command.edit
     return dict(zip(edit.moves, edit.targets, strict=False)) if edit else {}

@@ -25,7 +25,7 @@ from backends.operations.checks.facts import Judgement
 from backends.operations.checks.losses import GuestLoss
 from backends.operations.checks.safeguards import Safeguards
 from backends.operations.outcome import Goal
-from backends.operations.planning.migrations import Outlook
+from backends.operations.planning.outlook import Outlook
 from backends.operations.sending.run import Run
 
 UNCHECKED = "UNCHECKED"
@@ -46,16 +46,19 @@ class Context(Struct, frozen=True):
     backend: Backend
     journal: Journal
     report: Report | None = None
-    """The doctor's last one. Without it, a plan that needs one examines the cluster."""
+    """The doctor's last report. Without it, a plan that needs one examines the cluster."""
     audit: Audit | None = None
-    """Of the cluster as it is, if it is at hand."""
+    """The audit of the cluster as it is, if it is at hand."""
     policy: MigrationPolicy = DEFAULT_POLICY
     is_fresh: bool = False
     """Whether `report` was made for this plan."""
     edits: PlanEdits = NO_EDITS
+    """The VMs that the operator has left out, or sent to another target."""
 
 
 class Level(Enum):
+    """How good or bad the news in a remark is."""
+
     PLAIN = auto()
     GOOD = auto()
     CAUTION = auto()
@@ -63,6 +66,8 @@ class Level(Enum):
 
 
 class Remark(Struct, frozen=True):
+    """A sentence about one effect of an operation."""
+
     text: str
     level: Level = Level.PLAIN
     vm: str | None = None
@@ -73,9 +78,13 @@ class Consent(Struct, frozen=True):
     """What the operator has accepted beyond a plain yes."""
 
     stopped: tuple[str, ...] = ()
+    """The guests that may be stopped."""
     unchecked: bool = False
+    """Whether to go on without the checks that could not be made."""
     losses: tuple[AcceptedLoss, ...] = ()
+    """The state that guests may lose."""
     overfilled: tuple[str, ...] = ()
+    """The nodes that may get more guests than they have memory for."""
 
 
 class Work(Struct, frozen=True, kw_only=True):
@@ -305,7 +314,7 @@ AnyProposal = Proposal[Any]
 
 
 def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remark, ...]:
-    """The scheduler's actions, those that stop a guest first."""
+    """Return a remark for each of the scheduler's actions, those that stop a guest first."""
     if not actions:
         return (Remark("nothing stops, and nothing moves", Level.GOOD),)
     remarks = (
@@ -316,6 +325,7 @@ def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remar
 
 
 def _describe_action(cluster: Cluster, action: Action) -> Remark:
+    """Say what Pacemaker will do, and mark it as harm if a guest stops."""
     if not stopped_guests(cluster, [action]):
         return Remark(f"Pacemaker will {action}")
     whose = "all its guests are" if action.kind is ActionKind.FENCE else "its guest is"

@@ -54,6 +54,7 @@ class PastAction(Struct, frozen=True):
 
     @property
     def commands(self) -> tuple[Command, ...]:
+        """The commands that undo the action, as far as they are known without the cluster."""
         return tuple(step.command for step in self.change.steps) if self.change else self.edits
 
     @property

@@ -1,0 +1,139 @@
+"""What a plan says of its migrations: how long they take, and how they are safeguarded. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import needs_own_batch
+from backends.analysis.moves.estimate import (
+    AUTO_CONVERGE,
+    PARALLEL,
+    busy_text,
+    estimate_text,
+    estimate_total_s,
+)
+from backends.model.cluster import Cluster
+from backends.model.migration import MigrationPolicy, pause_text
+from backends.model.text import some_of
+from backends.operations.checks.protection import with_on_fail_block
+from backends.operations.checks.risks import list_exposed
+from backends.operations.checks.safeguards import Safeguard, Safeguards
+from backends.operations.checks.turns import describe_risks
+
+_OPTION_TEXTS = {
+    AUTO_CONVERGE: "auto-converge, which throttles the guest if the migration needs that",
+    PARALLEL: "parallel streams",
+}
+
+
+class Outlook(Struct, frozen=True):
+    """The duration of a plan's migrations, and the sentences about them."""
+
+    total_s: float | None = None
+    """The time from the first move to the last arrival; `None` if it is not known."""
+    notes: tuple[str, ...] = ()
+    """The sentences that are particular to these moves, such as their tuning."""
+    routine: tuple[str, ...] = ()
+    """The sentences that apply to every move."""
+    warnings: tuple[str, ...] = ()
+
+
+def describe_safeguards(
+    cluster: Cluster,
+    safeguards: Safeguards,
+    policy: MigrationPolicy,
+    limit: int,
+    independent: Collection[str],
+) -> Outlook:
+    """Put safeguards and forecasts into words. `limit`: how many VMs may leave a node at once.
+    `independent`: the VMs that take the next free slot."""
+    if not safeguards.vms:
+        return Outlook()
+    forecasts, exposed = safeguards.forecasts, list_exposed(cluster, safeguards)
+    notes = [*_describe_tuning(safeguards.vms)]
+    routine = [_describe_steering(safeguards.vms)]
+    if len(forecasts) == 1 and not forecasts[0].option:
+        notes.insert(0, estimate_text(forecasts[0]))
+    protection = [*_describe_protection(safeguards.vms, exposed)]
+    if safeguards.permanent:
+        notes += protection
+    else:
+        routine = protection + routine
+    blocking = with_on_fail_block(cluster, safeguards.protected)
+    alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)} | safeguards.tied
+    return Outlook(
+        total_s=estimate_total_s(forecasts, alone, limit, independent),
+        notes=tuple(notes),
+        routine=tuple(routine),
+        warnings=tuple(_list_warnings(safeguards, policy, exposed)),
+    )
+
+
+def _list_warnings(
+    safeguards: Safeguards, policy: MigrationPolicy, exposed: Sequence[str]
+) -> Iterator[str]:
+    """Yield warnings about busy guests, and about guests that a failed migration may restart."""
+    if busy := [each for each in safeguards.forecasts if each.is_busy]:
+        yield busy_text(busy)
+    yield from (estimate_text(each) for each in safeguards.forecasts if each.option)
+    if policy.protect:
+        obstacles = {s.vm: s.obstacle for s in safeguards.vms if s.obstacle and s.vm in exposed}
+        for why, names in _group_by_text(obstacles):
+            yield f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
+    if safeguards.doubt and exposed:
+        yield (
+            f"{safeguards.doubt}. If they forbid on-fail=block, a failed migration may restart "
+            "the guest"
+        )
+    for each in safeguards.companions:
+        yield from describe_risks(each)
+
+
+def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
+    """Yield which VMs get which temporary timeout and migration options."""
+    for text, names in _group_by_text({each.vm: _tuning_text(each) for each in planned}):
+        if text:
+            yield f"for this move only, vmferry gives {names} {text}"
+
+
+def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
+    """Yield the sentence on `on-fail=block`, if any of the VMs will have it."""
+    protected = [each.vm for each in planned if each.protect]
+    if not protected:
+        return
+    how_long = " for this move" if {*protected} & {*exposed} else ""
+    which = f" ({some_of(protected)})" if len(protected) < len(planned) else ""
+    yield (
+        f"protected by on-fail=block{how_long}, so if a migration fails, the guest keeps "
+        f"running where it is and vmferry clears the failure{which}"
+    )
+
+
+def _describe_steering(planned: Sequence[Safeguard]) -> str:
+    """Say how far vmferry may raise the downtime, and whether it may abort a migration."""
+    budgets = list(_group_by_text({each.vm: pause_text(each.max_pause_ms) for each in planned}))
+    if len(budgets) == 1:
+        limits, _names = budgets[0]
+    else:
+        limits = ", ".join(f"{budget} ({names})" for budget, names in budgets)
+    text = f"vmferry may raise the allowed downtime to {limits}"
+    if any(each.obstacle is None for each in planned):
+        text += "; a migration that cannot finish is aborted in time"
+    return text
+
+
+def _tuning_text(safeguard: Safeguard) -> str:
+    """Name a VM's temporary timeout and migration options; empty if it gets none."""
+    timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
+    return " and ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
+
+
+def _group_by_text(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield each distinct text with the names of its VMs."""
+    groups: dict[str, list[str]] = defaultdict(list)
+    for vm, text in texts.items():
+        groups[text].append(vm)
+    return ((text, some_of(vms)) for text, vms in groups.items())
