@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from backends.aio.limits import stretch
 from backends.analysis.moves.batches import with_history_cleared
@@ -52,11 +53,14 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
     returning = {action.resource for action in actions}
     former = await find_former_vms(context, node)
     staying = tuple(vm for vm in former.away if vm not in returning)
+    effects = list(describe_actions(cluster, actions))
+    if staying:
+        effects.append(Remark(f"staying where they are: {', '.join(staying)}"))
     draft = Proposal(
         context=context,
         plan=replace(former, away=staying),
         run=_run,
-        goal=lambda now: [f"{node} is in standby again"] * require_node(now, node).standby,
+        goal=partial(_list_unmet, node),
         name=node,
         title=f"End the standby of {node}",
         label="End standby",
@@ -68,16 +72,17 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
             version=cluster.version,
         ),
         traits=Traits(has_checklist=True),
-        briefing=Briefing(
-            main_commands=(command,),
-            effects=(
-                *describe_actions(cluster, actions),
-                *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
-            ),
-        ),
+        briefing=Briefing(main_commands=(command,), effects=tuple(effects)),
         refusal=why_unpredictable(cluster, actions),
     )
     return await complete(draft)
+
+
+def _list_unmet(node: str, cluster: Cluster) -> list[str]:
+    """Return a complaint for the last line if the node is in standby after all."""
+    if require_node(cluster, node).standby:
+        return [f"{node} is in standby again"]
+    return []
 
 
 async def _run(proposal: AnyProposal, run: Run) -> None:

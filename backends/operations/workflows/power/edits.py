@@ -144,10 +144,7 @@ def mark_nodes(
         earlier = cluster.shutdown.node(each.node)
         mark = replace(each, stamp=stamp)
         if earlier is not None:
-            # An earlier run may have disabled Pacemaker and stopped guests.
-            units = earlier.units if earlier.was_enabled or not each.units else each.units
-            guests = tuple(dict.fromkeys((*earlier.guests, *each.guests)))
-            mark = replace(mark, units=units, guests=guests)
+            mark = _merge_node_marks(earlier, mark)
         if mark != earlier and each.node not in cluster.shutdown.unreadable:
             due.append(node_commands.mark_for_shutdown(mark))
     is_missed = any(n.state in LOST and n.kind is NodeKind.MEMBER for n in cluster.nodes)
@@ -155,6 +152,14 @@ def mark_nodes(
         # That node may boot first, and count up the epoch of its old CIB until it would win.
         due.append(cib_commands.set_admin_epoch(cluster.version.admin_epoch + 1))
     return due
+
+
+def _merge_node_marks(earlier: NodeMark, mark: NodeMark) -> NodeMark:
+    """Return the new mark with what only the earlier one knows, because an earlier run has
+    disabled Pacemaker or stopped guests."""
+    if earlier.was_enabled or not mark.units:
+        mark = replace(mark, units=earlier.units)
+    return replace(mark, guests=tuple(dict.fromkeys((*earlier.guests, *mark.guests))))
 
 
 def _choose_stamp(

@@ -11,6 +11,7 @@ from backends.analysis.moves.batches import with_history_cleared
 from backends.journal.intents import RebootIntent
 from backends.journal.store import JournalEntry, Note
 from backends.model.change import Change
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.overview import Editable, Fate, Row
 from backends.model.plan import Action, ActionKind
@@ -76,14 +77,7 @@ async def propose_reboot(
         await run_rolling_reboot(run, plan, on_queue, policy=context.policy)
 
     draft = _draft_turns(context, plan, carry_out)
-    live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
-    nodes = f"{len(plan.turns)} of {len(list_members(context.backend.cluster))} nodes"
-    does = "Reboots" if plan.reboot.command else "Empties"
-    if plan.reboot.update:
-        does = "Updates and reboots" if plan.reboot.command else "Updates"
-    order = _describe_order(plan, context.backend.cluster.dc)
-    without = f", without {some_of([*plan.left_out])}" if plan.left_out else ""
-    summary = Remark(f"{does} {nodes}{without}{order}; {2 * live} migrations", Level.CAUTION)
+    summary = Remark(_make_headline(context.backend.cluster, plan), Level.CAUTION)
     draft = replace(
         draft,
         table=replace(draft.table, editable=Editable.ALL),
@@ -96,6 +90,20 @@ async def propose_reboot(
         refusal=None if plan.turns else "no node can be rebooted",
     )
     return await _complete_turns(draft)
+
+
+def _make_headline(cluster: Cluster, plan: RollingRebootPlan) -> str:
+    """Say what is done to how many nodes, and how many migrations that takes, there and back."""
+    if plan.reboot.update:
+        verb = "Updates and reboots" if plan.reboot.command else "Updates"
+    else:
+        verb = "Reboots" if plan.reboot.command else "Empties"
+    text = f"{verb} {len(plan.turns)} of {len(list_members(cluster))} nodes"
+    if plan.left_out:
+        text += f", without {some_of(list(plan.left_out))}"
+    text += _describe_order(plan, cluster.dc)
+    live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
+    return f"{text}; {2 * live} migrations"
 
 
 def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
@@ -201,16 +209,17 @@ async def propose_rest(
         ),
     )
     # Added afterwards, because what these guests lose is checked in their turns.
-    proposal, names = await _complete_turns(draft), [row.vm for row in later]
-    stopped = tuple(dict.fromkeys((*proposal.stakes.stopped, *names)))
-    return replace(
-        proposal,
-        stakes=replace(
-            proposal.stakes,
-            stopped=stopped,
-            requested=(*proposal.stakes.requested, *names),
-        ),
+    return _with_requested_stops(await _complete_turns(draft), [row.vm for row in later])
+
+
+def _with_requested_stops(proposal: RebootProposal, vms: Sequence[str]) -> RebootProposal:
+    """Return the proposal in which these guests stop too, at the operator's request."""
+    stakes = replace(
+        proposal.stakes,
+        stopped=tuple(dict.fromkeys((*proposal.stakes.stopped, *vms))),
+        requested=(*proposal.stakes.requested, *vms),
     )
+    return replace(proposal, stakes=stakes)
 
 
 def _list_update_notes(entry: JournalEntry) -> list[Note]:
@@ -247,12 +256,17 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
         off = list_off(backend.cluster, reboot, entry.notes)
     starts, effects = [], []
     for vm in off:
-        found = await plan_start(backend, context.journal, vm) if start else ""
+        if not start:
+            effects.append(Remark(f"{vm} stays OFF", Level.HARM))
+            continue
+        found = await plan_start(backend, context.journal, vm)
         if isinstance(found, str):
-            effects.append(Remark(f"{vm} stays OFF{found and f' ({found})'}", Level.HARM))
+            effects.append(Remark(f"{vm} stays OFF ({found})", Level.HARM))
         else:
             starts.append(found)
     actions = tuple(action for each in starts for action in each.actions)
+    if actions:
+        effects += describe_actions(backend.cluster, actions)
     first = tuple(command for each in starts for command in each.change.commands)
     draft = Proposal(
         context=context,
@@ -266,13 +280,7 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
             commands=(*with_history_cleared(first, backend.cluster, actions), *last),
             actions=actions,
         ),
-        briefing=Briefing(
-            effects=(
-                *effects,
-                *(describe_actions(backend.cluster, actions) if actions else ()),
-                state,
-            )
-        ),
+        briefing=Briefing(effects=(*effects, state)),
     )
     return await complete(draft)
 
@@ -319,7 +327,6 @@ def _draft_turns(
 ) -> RebootProposal:
     """Return the unchecked proposal for the plan's turns, in a new or a continued rolling
     reboot."""
-    evacuations = [turn.evacuation for turn in plan.turns]
     actions = tuple(action for turn in plan.turns for action in _list_actions(turn))
     moving = {action.resource for action in actions}
     staying = (row for row in plan.staying if row.vm not in moving)
@@ -342,21 +349,25 @@ def _draft_turns(
             rows=(*staying, *list_downtimes(plan)),
             node_rows=tuple(list_node_rows(plan)),
         ),
-        briefing=Briefing(
-            main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
-            effects=tuple(_describe_turns(plan)),
-            warnings=(
-                *plan.own_node_warnings,
-                *(warning for each in evacuations for warning in each.warnings),
-            ),
-            steps=tuple(
-                f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
-                for each in evacuations
-                for vm in each.vms
-                if vm.fate(WAY) is Outcome.LIVE
-            ),
-        ),
+        briefing=_make_briefing(plan),
         stakes=Stakes(stopped=plan.stopped, requested=plan.stopped, words=("REBOOT",)),
+    )
+
+
+def _make_briefing(plan: RollingRebootPlan) -> Briefing:
+    """Return what the operator reads about the turns: effects, warnings, and each live move."""
+    warnings = list(plan.own_node_warnings)
+    steps = []
+    for turn in plan.turns:
+        warnings += turn.evacuation.warnings
+        for each in turn.evacuation.vms:
+            if each.fate(WAY) is Outcome.LIVE:
+                steps.append(f"{turn.node}: {each.vm} moves live → {each.goes_to(WAY)}, and back")
+    return Briefing(
+        main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
+        effects=tuple(_describe_turns(plan)),
+        warnings=tuple(warnings),
+        steps=tuple(steps),
     )
 
 
