@@ -20,7 +20,7 @@ from backends.model.findings import Family, State, Topic
 from backends.model.impact import Effect
 from backends.model.plan import ActionKind, VerdictKind
 from backends.operations.progress import Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
 from support.cli.fixtures import Vmferry
 from support.cli.still_backend import StillBackend

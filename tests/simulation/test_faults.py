@@ -16,7 +16,7 @@ from backends.operations.checks.safeguards import forecast_migrations
 from backends.operations.progress import Stage
 from backends.operations.sending.sender import Write
 from backends.operations.supervising.rescue.jobs import abort_job
-from backends.operations.supervising.rescue.run import make_intent
+from backends.operations.supervising.rescue.plan import make_intent
 from backends.operations.workflows.change.run import _prove
 from backends.operations.workflows.power.deadline.timetable import make_timetable
 from backends.operations.workflows.power.shutdown.node_survey import survey_nodes
@@ -71,7 +71,8 @@ FAULTS = {
     ),
     "a recovery keeps an abandoned maintenance": (
         {
-            "operations.supervising.rescue.run.make_intent": _keep_maintenance,
+            "operations.supervising.rescue.start.make_intent": _keep_maintenance,
+            "operations.supervising.rescue.plan.make_intent": _keep_maintenance,
             "pacemaker.cib.editor._find_recorded": lambda *_: None,
         },
         "recover killed-for-good",

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.rescue import abort_or_recover
 from tui.action import Action, ActionSpec
 from tui.actions.balance import BALANCE, BalanceAction

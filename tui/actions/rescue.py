@@ -15,7 +15,7 @@ from backends.model.replace import replace
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Proposal
 from backends.operations.progress import ProgressCallback
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.rescue import (
     RESCUE_TEXTS,
     Rescue,

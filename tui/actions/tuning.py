@@ -19,8 +19,8 @@ from backends.model.migration import pause_text
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import rate_text
-from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.supervising.rescue.jobs import tune_migration
+from backends.operations.supervising.rescue.mode import RescueMode
 from tui.action import ActionSpec, Scope
 from tui.actions.live_dialog import following_migration
 from tui.actions.rescue import RescueAction

@@ -27,20 +27,12 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.absence import has_died
-from backends.operations.supervising.rescue.ending import (
-    RescueMode,
-    finish_rescue,
-    is_own_maintenance,
-    is_stable,
-)
-from backends.operations.supervising.rescue.run import (
-    Causes,
-    RescuePlan,
-    effective_mode,
-    objection,
-    plan_rescue,
-    rescue,
-)
+from backends.operations.supervising.rescue.hand_back import is_own_maintenance, is_stable
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import choose_mode, find_objection
+from backends.operations.supervising.rescue.plan import Causes, RescuePlan, plan_rescue
+from backends.operations.supervising.rescue.sequence import finish_rescue
+from backends.operations.supervising.rescue.start import rescue
 
 
 class RescueTexts(Struct, frozen=True):
@@ -107,8 +99,8 @@ def abort_or_recover(vm: VM) -> RescueMode:
 
 def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
     """Return why this rescue cannot be proposed for the VM now; `None` if it can."""
-    mode = effective_mode(context.journal, context.backend.cluster, vm, mode)
-    reason = objection(context.backend, vm, mode)
+    mode = choose_mode(context.journal, context.backend.cluster, vm, mode)
+    reason = find_objection(context.backend, vm, mode)
     # A second guard would save the maintenance mode of the first one as the state to restore.
     if reason is None and mode is RescueMode.GUARD and vm.maintenance:
         return f"{vm.id} is already guarded: it is in maintenance mode"
@@ -122,7 +114,7 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
     vm, migration = require_vm(cluster, name), cluster.migration(name)
     if reason := why_no_rescue(context, vm, mode):
         raise Refused(reason, where=name, fix="nothing was changed")
-    mode = effective_mode(context.journal, cluster, vm, mode)
+    mode = choose_mode(context.journal, cluster, vm, mode)
     plan = await plan_rescue(context.backend, vm, mode)
     texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
     source, target = (migration.source, migration.target) if migration else (vm.node, None)

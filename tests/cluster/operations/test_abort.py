@@ -13,7 +13,7 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.rescue import propose_rescue
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, held, set_speed, slowed

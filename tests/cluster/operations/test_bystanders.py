@@ -6,7 +6,7 @@ import asyncio
 import pytest
 
 from backends.journal.store import Journal
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, set_speed
 from search.oracle import find_faults, observe

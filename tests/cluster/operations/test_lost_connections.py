@@ -16,7 +16,7 @@ from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
 from backends.operations.progress import Progress, Stage
 from backends.operations.resume import resume
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from lab import VMS, Lab
 from lab.pace import held
 from support.engine.acting import copied, is_warned, modify, moving, recover, rescue

@@ -10,7 +10,7 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from lab import Lab
 from lab.pace import held
 from support.engine.acting import copied, foreign_move, moving, propose, rescue, to_and_fro

@@ -13,7 +13,7 @@ from backends.model.cluster import Phase
 from backends.model.errors import VmferryError
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.move.proposal import propose_move
 from lab import Lab
 from lab.pace import held

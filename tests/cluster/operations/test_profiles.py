@@ -16,7 +16,7 @@ from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY
 from backends.operations.resume import resume
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from cluster.operations.test_lost_connections import fenced, how_it_ended, kill_controller
 from lab import VMS, Lab
 from lab.cib import preferred_node

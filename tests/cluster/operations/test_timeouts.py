@@ -8,7 +8,7 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from lab import Lab
 from lab.pace import held
 from support.engine.acting import copied, foreign_move, is_warned, modify, moving, recover, rescue

@@ -14,7 +14,7 @@ from backends.model.findings import State
 from backends.model.plan import VerdictKind
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from lab import Lab
 from lab.pace import held

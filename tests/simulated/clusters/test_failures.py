@@ -7,8 +7,8 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend, World
 from backends.model.cluster import VMState
 from backends.model.plan import Plan
-from backends.operations.supervising.rescue.ending import RescueMode
-from backends.operations.supervising.rescue.run import objection
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import find_objection
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 
 
@@ -39,7 +39,7 @@ async def test_a_guest_that_is_blocked_on_its_target_can_be_recovered_there() ->
         [blocked] = [vm for vm in backend.cluster.vms if vm.state is VMState.BLOCKED]
         guest = backend.world.guest(blocked.id)
         assert (blocked.node, guest.boots) == (guest.host, 1)
-        assert objection(backend, blocked, RescueMode.RECOVER) is None
+        assert find_objection(backend, blocked, RescueMode.RECOVER) is None
 
 
 async def test_without_probes_an_abort_is_refused_in_the_demo_too() -> None:
@@ -48,7 +48,7 @@ async def test_without_probes_an_abort_is_refused_in_the_demo_too() -> None:
         [migration] = backend.cluster.migrations
         moving = backend.cluster.vm(migration.vm)
         assert moving is not None
-        why = objection(backend, moving, RescueMode.ABORT)
+        why = find_objection(backend, moving, RescueMode.ABORT)
         assert why is not None and "enable-startup-probes is false" in why
         assert b"enable-startup-probes" in await backend.configuration()
 

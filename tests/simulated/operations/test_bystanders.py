@@ -12,7 +12,7 @@ from backends.model.change import ChangeKind
 from backends.model.commands import constraint_commands
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.proposal import propose_change
 from support.operations.acts import confirm, next_start, rescue

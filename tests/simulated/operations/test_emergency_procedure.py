@@ -5,8 +5,8 @@ import shlex
 from string import Template
 
 from backends.model.commands import constraint_commands, resource_commands
-from backends.operations.supervising.rescue.ending import RescueMode
-from backends.operations.supervising.rescue.run import plan_rescue
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.plan import plan_rescue
 from support.operations.scene import calm, typed
 from support.paths import ROOT
 from support.workflow_helpers import found

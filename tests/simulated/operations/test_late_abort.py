@@ -5,7 +5,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from support.operations.acts import rescue
 from support.operations.scene import (
     HookedWriter,

@@ -6,7 +6,7 @@ import pytest
 
 from backends.model.cluster import Phase
 from backends.model.commands import resource_commands
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from support.operations.acts import move, rescue
 from support.operations.scene import calm, place, running_on, typed
 from support.waiting import until

@@ -11,7 +11,7 @@ from backends.journal.store import Journal
 from backends.model.commands import constraint_commands
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.fixes.catalog import vm_fixes

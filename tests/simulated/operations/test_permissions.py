@@ -13,7 +13,7 @@ from backends.model.change import ChangeKind
 from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import NotPermitted
 from backends.model.plan import Command
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from support.operations.acts import end_standby, evacuate, make_change, move, rescue

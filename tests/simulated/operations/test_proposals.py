@@ -26,7 +26,7 @@ from backends.operations.planning.completion import with_report
 from backends.operations.planning.proposal import AnyProposal, Consent, Context
 from backends.operations.progress import Stage
 from backends.operations.supervising.closing import ClosingCheck
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.supervisor import start_operation
 from backends.operations.undo import past_actions, propose_undo
 from backends.operations.workflows.change.commands import plan_change

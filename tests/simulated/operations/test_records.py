@@ -13,7 +13,7 @@ from backends.model.errors import Refused
 from backends.model.findings import State
 from backends.model.migration import MigrationPolicy
 from backends.model.record import Life
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from support.operations.acts import clear, move, planned_move, rescue
 from support.operations.scene import calm, configured, place, typed
 from support.workflow_helpers import (

@@ -16,7 +16,7 @@ from backends.model.commands import constraint_commands, history_commands, resou
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
 from backends.operations.progress import Progress, Stage
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.supervisor import start_operation
 from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
 from backends.operations.workflows.evacuation.prediction import plan_evacuation

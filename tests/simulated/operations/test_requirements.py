@@ -20,7 +20,7 @@ from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
 from backends.operations.progress import Progress
 from backends.operations.supervising.rescue.absence import PROCESSES, is_absent, nodes_in_doubt
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.operations.acts import clear, confirm, end_standby, move, planned_move, rescue
 from support.operations.scene import boots, configured, left_behind, place, rebooted, running_on

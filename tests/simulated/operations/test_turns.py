@@ -6,7 +6,7 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from support.operations.acts import clear, confirm, evacuate, move, planned_move, rescue
 from support.operations.scene import boots, calm, configured, left_behind, rebooted

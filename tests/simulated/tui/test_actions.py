@@ -12,7 +12,7 @@ from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.cluster import NodeState
 from backends.model.replace import replace
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.change.batch import propose_changes
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.rescue import abort_or_recover

@@ -16,7 +16,7 @@ from backends.model.migration import MigrationPolicy
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import Progress
 from backends.operations.resume import resume
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.move.proposal import propose_move
 from backends.operations.workflows.rescue import propose_rescue

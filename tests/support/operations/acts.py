@@ -19,7 +19,7 @@ from backends.operations.planning.completion import advise
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import ProgressCallback
 from backends.operations.resume import describe, find_interrupted, resume
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.change.proposal import propose_change
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation

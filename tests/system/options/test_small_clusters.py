@@ -16,8 +16,8 @@ from backends.model.findings import Report
 from backends.model.plan import Command, VerdictKind
 from backends.operations.checks.safeguards import Safeguards
 from backends.operations.planning.commands import list_writes
-from backends.operations.supervising.rescue.ending import RescueMode
-from backends.operations.supervising.rescue.run import plan_rescue
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.plan import plan_rescue
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.dates import Clock

@@ -11,7 +11,7 @@ from backends.model.commands import history_commands
 from backends.model.replace import replace
 from backends.operations.sending.run import Run
 from backends.operations.supervising.rescue import location
-from backends.operations.supervising.rescue.location import probe_commands
+from backends.operations.supervising.rescue.location import list_probe_commands
 from support.core.clusters import NODES, make_cluster, vm
 
 STARTED = Operation("alpha", "start", 3, 0, 0, 1.0)
@@ -20,7 +20,7 @@ VM = vm("web1", history=(STARTED, LEFT))
 
 
 def test_all_nodes_at_once() -> None:
-    assert probe_commands(make_cluster(VM), VM) == (history_commands.reprobe("web1"),)
+    assert list_probe_commands(make_cluster(VM), VM) == (history_commands.reprobe("web1"),)
 
 
 def test_node_by_node_where_one_would_not_answer() -> None:
@@ -28,7 +28,7 @@ def test_node_by_node_where_one_would_not_answer() -> None:
     nodes = tuple(
         replace(node, state=NodeState.PENDING) if node.name == "bravo" else node for node in NODES
     )
-    told = probe_commands(replace(make_cluster(VM), nodes=nodes), VM, {"charlie"})
+    told = list_probe_commands(replace(make_cluster(VM), nodes=nodes), VM, {"charlie"})
     assert told == (
         history_commands.reprobe("web1", "alpha"),
         history_commands.reprobe("web1", "charlie"),

@@ -8,8 +8,10 @@ from backends.model.commands import resource_commands
 from backends.model.record import TURN, Life, Setting
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
-from backends.operations.supervising.rescue.ending import RescueMode, list_removable
-from backends.operations.supervising.rescue.run import effective_mode, make_intent
+from backends.operations.supervising.rescue.constraints import list_removable
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import choose_mode
+from backends.operations.supervising.rescue.plan import make_intent
 from support.operations.states import (
     HEALTHY,
     PROTECTED,
@@ -39,7 +41,7 @@ STUCK = migrating(phase=Phase.SWITCHING, **HELD)
     ],
 )
 def test_abort_takes_over_only_a_guard_that_nobody_will_end(tmp_path, cluster, mode):
-    assert effective_mode(Journal(tmp_path), cluster, cluster.vm("web1"), RescueMode.ABORT) is mode
+    assert choose_mode(Journal(tmp_path), cluster, cluster.vm("web1"), RescueMode.ABORT) is mode
 
 
 def test_recovery_restores_the_value_from_before_an_abandoned_guard():

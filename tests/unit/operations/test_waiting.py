@@ -9,7 +9,7 @@ from backends.model.replace import replace
 from backends.operations.sending.waiter import expects_migration
 from backends.operations.states import has_no_migration, is_busy, is_calm, list_stuck_migrations
 from backends.operations.supervising.replicas import is_disconnected_anyway
-from backends.operations.supervising.rescue.ending import is_stable
+from backends.operations.supervising.rescue.hand_back import is_stable
 from backends.operations.supervising.rescue.location import skip_due_stops
 from backends.operations.workflows.move.delays import find_restart
 from support.operations.states import (

@@ -12,7 +12,7 @@ from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.replace import replace
 from backends.operations.states import require_vm
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.move.clear import find_abandoned, propose_clear
 from backends.operations.workflows.rescue import (
     Rescue,

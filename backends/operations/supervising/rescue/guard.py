@@ -12,9 +12,11 @@ from backends.operations.checks.safeguards import Safeguard, list_holds
 from backends.operations.outcome import Claim
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.supervising.rescue.ending import RescueMode, finish_rescue
 from backends.operations.supervising.rescue.jobs import end_copy
-from backends.operations.supervising.rescue.run import make_intent, rescue
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.plan import make_intent
+from backends.operations.supervising.rescue.sequence import finish_rescue
+from backends.operations.supervising.rescue.start import rescue
 
 
 async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[], None]) -> None:

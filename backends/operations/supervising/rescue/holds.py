@@ -28,8 +28,8 @@ from backends.operations.supervising.rescue.location import (
     ENDED_WITHIN_S,
     FENCED_WITHIN_S,
     is_pending,
+    list_probe_commands,
     locate_guest,
-    probe_commands,
 )
 
 
@@ -41,7 +41,7 @@ def with_holds(
     return (
         *(hold.begin(vm) for hold in holds),
         *inner,
-        *(command for each in migrating for command in probe_commands(cluster, each)),
+        *(command for each in migrating for command in list_probe_commands(cluster, each)),
         *(hold.end for hold in holds),
     )
 
@@ -83,20 +83,20 @@ def _map_targets(actions: Sequence[Action]) -> dict[str, str | None]:
     return {action.resource: action.target for action in actions if not action.is_blocked}
 
 
-def recorded_holds(entry: JournalEntry) -> list[Hold]:
+def list_recorded_holds(entry: JournalEntry) -> list[Hold]:
     """Return the holds in this journal entry, the newest for each resource."""
     return list({hold.resource: hold for note in entry.notes for hold in note.holds}.values())
 
 
 def record_holds(entry: JournalEntry, holds: Sequence[Hold]) -> None:
     """Write those of these holds into the journal entry that it does not have yet."""
-    if new := tuple(hold for hold in holds if hold not in recorded_holds(entry)):
+    if new := tuple(hold for hold in holds if hold not in list_recorded_holds(entry)):
         entry.note(Stage.PREPARING, f"holding {all_of(hold.resource for hold in new)}", holds=new)
 
 
 async def begin_holds(run: Run, vm: str) -> None:
     """Put the recorded bystanders into maintenance."""
-    for hold in recorded_holds(run.entry):
+    for hold in list_recorded_holds(run.entry):
         await run.during_copy(hold.begin(vm), Stage.PREPARING)
 
 
@@ -104,7 +104,7 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
     """Hold what a probe of the VM would disturb now. Raises `WorkflowFailed` if that is not enough
     to keep all guests running."""
     cluster, name = run.cluster, intent.vm
-    probes = probe_commands(cluster, require_vm(cluster, name))
+    probes = list_probe_commands(cluster, require_vm(cluster, name))
 
     def until_release(holds: Sequence[Hold]) -> list[Command]:
         ends = {hold.end for hold in holds}
@@ -118,7 +118,7 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
             f"{name} stays in maintenance mode: to probe it would stop {stopped}",
             fix=f"put {stopped} into maintenance mode; vmferry finishes this at its next start",
         )
-    known = {hold.resource for hold in recorded_holds(run.entry)}
+    known = {hold.resource for hold in list_recorded_holds(run.entry)}
     inherited = (hold for hold in find_holds(cluster, name) if hold.resource not in known)
     record_holds(run.entry, (*inherited, *bystanders.holds))
     await begin_holds(run, name)
@@ -142,7 +142,7 @@ async def locate_bystanders(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing]
 ) -> None:
     """Let the migrations of held VMs end, and have Pacemaker probe where these run."""
-    for hold in recorded_holds(run.entry):
+    for hold in list_recorded_holds(run.entry):
         late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
         trip = (late.source, late.target) if late else hold.migration
         if trip is None:
@@ -158,10 +158,10 @@ async def locate_bystanders(
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
     """End each hold whose end endangers no guest, and wait for the migrations that follow."""
-    if remaining_holds(run):  # Pacemaker starts nothing before that
+    if list_remaining_holds(run):  # Pacemaker starts nothing before that
         await run.until(_is_all_fenced, within_s=FENCED_WITHIN_S)
     while True:  # The end of one hold may make that of another harmless.
-        have_ended = [await _end_hold(run, intent, hold) for hold in remaining_holds(run)]
+        have_ended = [await _end_hold(run, intent, hold) for hold in list_remaining_holds(run)]
         if not any(have_ended):
             return
 
@@ -192,7 +192,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
     """Close the entry and raise `WorkflowFailed` if a bystander is still in maintenance mode.
     `problem`: why the rescued VM is, too."""
-    holds = remaining_holds(run)
+    holds = list_remaining_holds(run)
     if not holds:
         return
     names = all_of(hold.resource for hold in holds)
@@ -209,9 +209,11 @@ def advise_recovery(vm: str) -> str:
     return f"fix the cause, then run `vmferry abort {vm}`"
 
 
-def remaining_holds(run: Run) -> list[Hold]:
+def list_remaining_holds(run: Run) -> list[Hold]:
     """Return the holds of this rescue that are still in force."""
-    return [hold for hold in recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)]
+    return [
+        hold for hold in list_recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)
+    ]
 
 
 def _is_all_fenced(cluster: Cluster) -> bool:

@@ -218,7 +218,9 @@ def _explain_doubt(vm: str, nodes: Collection[str], shell: ClusterShell | None) 
     )
 
 
-def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tuple[Command, ...]:
+def list_probe_commands(
+    cluster: Cluster, vm: VM, nodes: Collection[str] = ()
+) -> tuple[Command, ...]:
     """Return the commands that probe the VM. `nodes`: nodes that know the VM besides those in
     its history.
 
@@ -268,7 +270,7 @@ async def _probe_again(run: Run, intent: RescueIntent) -> VM | None:
     known = require_vm(backend.cluster, intent.vm)
     old = set(calls(known))
     nodes = {node for node, *_ in (*old, *intent.calls)}
-    for look in probe_commands(backend.cluster, known, nodes):
+    for look in list_probe_commands(backend.cluster, known, nodes):
         await run.after_copy(look, Stage.PROBING)
 
     asked = _list_probed_nodes(backend.cluster)

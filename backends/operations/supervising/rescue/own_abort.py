@@ -12,7 +12,7 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.explanation import Explanation
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
 
 KIND = "migration-aborted"
 _ABORTS = (RescueMode.ABORT, RescueMode.CUT)

@@ -23,9 +23,10 @@ from backends.operations.progress import Progress, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import is_calm, require_node, require_vm, settled
 from backends.operations.supervising.rescue.absence import has_died
-from backends.operations.supervising.rescue.ending import RescueMode
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
-from backends.operations.supervising.rescue.run import list_causes, list_rescue_commands, rescue
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.plan import list_causes, list_rescue_commands
+from backends.operations.supervising.rescue.start import rescue
 
 
 def is_protected(journal: Journal, cluster: Cluster, vm: str) -> bool:

@@ -43,9 +43,9 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import why_unpredictable
 from backends.operations.states import list_stuck_migrations, require_vm
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import is_left_in_maintenance
 from backends.operations.supervising.rescue.recovery import blocking_migration
-from backends.operations.supervising.rescue.run import is_left_in_maintenance
 from backends.operations.workflows.rescue import propose_rescue
 
 

@@ -16,9 +16,9 @@ from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from backends.operations.checks.hold_release import Go, Keep, Release, examine_release
 from backends.operations.supervising.hazards import EndangeredCopies
-from backends.operations.supervising.rescue.ending import RescueMode
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import find_objection
 from backends.operations.supervising.rescue.recovery import is_protected
-from backends.operations.supervising.rescue.run import objection
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.rescue import propose_rescue
 from support.operations.acts import move, rescue
@@ -74,7 +74,7 @@ def is_held_and_running(backend):
 )
 async def test_rescue_needs_a_running_or_a_failed_copy(backend, cluster, mode, reason):
     backend.show(lambda _: cluster)
-    assert reason in objection(backend, cluster.vm("web1"), mode)
+    assert reason in find_objection(backend, cluster.vm("web1"), mode)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,74 @@
+"""Choose the location constraints that a rescue removes. Pure.
+
+If a VM was moved with its whole group, the constraint belongs to the group.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.constraints import clearing_only, clearing_own, removed_by_move
+from backends.analysis.moves.outcome import is_wanted_elsewhere
+from backends.journal.intents import RescueIntent
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.plan import Command
+from backends.model.record import TURN
+from backends.model.replace import replace
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.mode import RescueMode
+
+
+def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, ...]:
+    """Return the constraints that a plan of this rescue proposes to remove."""
+    vm = require_vm(cluster, intent.vm)
+    if intent.keep or is_wanted_elsewhere(vm, intent.target):
+        return vm.group_constraints
+    removable = [*removed_by_move(vm, intent.target)]
+    for leader, target in _list_leaders(cluster, vm.id):
+        for each in leader.constraints:
+            if each.kind is ConstraintKind.PREFER and each.node == target and each.expires is None:
+                removable.append(each)
+    return (*removable, *vm.group_constraints)
+
+
+def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the edits that remove the constraints of the VM, and of the VMs that it follows."""
+    vm = require_vm(cluster, intent.vm)
+    if intent.keep or is_wanted_elsewhere(vm, intent.target):
+        return []
+    edits = _list_clearing_of(intent, vm, intent.target)
+    if intent.kind == RescueMode.ABORT:
+        for leader, target in _list_leaders(cluster, vm.id):
+            edits = [*edits, *_list_clearing_of(intent, leader, target)]
+    return edits
+
+
+def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the edits that remove the constraints of the VM's group."""
+    vm = require_vm(cluster, intent.vm)
+    group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
+    return _list_clearing_of(intent, group, intent.target)
+
+
+def _list_clearing_of(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
+    """Return the edits that remove those of one VM's constraints that this rescue may remove."""
+    if intent.shown is None:
+        return clearing_own(vm, target, intent.earlier or ())
+    return clearing_only(vm, intent.shown, target)
+
+
+def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
+    """Yield the VMs whose move takes this one along, with their targets. Such a move is the only
+    one of its operation that is under way."""
+    own = [each for each in cluster.records if each.resource == name]
+    if any(each.prefers for each in own):
+        return  # It has a move of its own.
+    runs = {each.run for each in own}
+    settings = (setting for record in own for setting in record.settings)
+    ahead = {each.value for each in settings if each.name == TURN}
+    for record in cluster.records:
+        if record.run not in runs or not record.prefers:
+            continue
+        vm = cluster.vm(record.resource)
+        if vm and (vm.node != record.prefers or vm.id in ahead):
+            yield vm, record.prefers

@@ -1,0 +1,246 @@
+"""End the maintenance mode of a VM that has been probed, and report how its guest has fared."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+
+from backends.aio.limits import stretch
+from backends.analysis.moves.outcome import is_wanted_elsewhere
+from backends.analysis.op_history import calls, was_started
+from backends.analysis.states import standing_text
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.intents import RescueIntent
+from backends.model.change import Hold
+from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.commands import resource_commands
+from backends.model.errors import Outdated, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.model.record import Record
+from backends.operations.checks.hold_release import Go, Guard, Release, examine_release, list_held
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.states import TimeLimit, require_vm, settled
+from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.constraints import (
+    list_group_clearing,
+)
+from backends.operations.supervising.rescue.holds import (
+    advise_recovery,
+    end_holds,
+    require_no_holds,
+)
+from backends.operations.supervising.rescue.location import (
+    ENDED_WITHIN_S,
+    is_pending,
+    require_maintenance,
+)
+from backends.operations.supervising.rescue.mode import RescueMode
+
+RELEASED_WITHIN_S = 60.0
+STARTS_WITHIN_S = 30.0
+"""How long a release waits to become harmless: for a failover to end, a node to join, or for
+systemd to start libvirtd, which may crash (9.0) if a guest ends during its copy."""
+
+
+def find_guard(cluster: Cluster, vm: str) -> Record | None:
+    """Return the record of the VM's temporary maintenance mode, if it has one."""
+    known = cluster.vm(vm)
+    if known is None or not known.maintenance:
+        return None
+    return next(
+        (each for each in cluster.records if each.resource == vm and each.maintenance), None
+    )
+
+
+def is_own_maintenance(run: Run, vm: str) -> bool:
+    """Return whether this operation has set the VM's maintenance mode, or may take it over. An
+    earlier version, or a login that may write no record, leaves only a note in the journal."""
+    if (guard := find_guard(run.cluster, vm)) is not None:
+        return guard.run == run.life.run or guard.is_abandoned
+    notes = [note for note in run.entry.notes if note.stage == Stage.GUARDING]
+    return bool(notes) and not notes[-1].edits
+
+
+def find_own_hold(cluster: Cluster, intent: RescueIntent) -> Hold:
+    """Return the hold of the rescued VM itself: from its record, or else from the journal."""
+    recorded = list_held(filter(None, [find_guard(cluster, intent.vm)]))
+    return recorded[0] if recorded else Hold(intent.vm, intent.maintenance)
+
+
+async def release_vm(
+    run: Run, intent: RescueIntent, own: Hold, found: VM, last_node: str | None
+) -> list[Action]:
+    """End the VM's maintenance mode, and return what Pacemaker then does to the VM. `found`: the VM
+    after its probe. Raises `WorkflowFailed` if that would harm a guest."""
+    vm, command = intent.vm, own.end
+    planned: list[Action] = []
+    await require_maintenance(run.backend, vm)
+    if await _is_moved_by_group(run.backend, intent, found, command):
+        await run.after_copy(partial(list_group_clearing, intent), Stage.CLEARING)
+
+    async def simulate() -> Sequence[Action]:
+        actions = await _require_harmless_release(run, intent, found, own, last_node)
+        planned[:] = (action for action in actions if action.resource == vm)
+        return actions
+
+    await run.after_copy(command, Stage.RELEASING, check=simulate)
+    return planned
+
+
+async def _is_moved_by_group(
+    backend: Backend, intent: RescueIntent, vm: VM, release: Command
+) -> bool:
+    """Whether only a constraint of its group would move the VM again. `release`: the command that
+    ends its maintenance."""
+    if not (edits := list_group_clearing(intent, backend.cluster)):
+        return False
+    if all(action.resource != vm.id for action in await backend.simulate([release])):
+        return False
+    predicted = await backend.simulate([*edits, release])
+    calm = all(action.resource != vm.id for action in predicted)
+    return calm and not stopped_guests(backend.cluster, predicted)
+
+
+async def _require_harmless_release(
+    run: Run, intent: RescueIntent, found: VM, own: Hold, last_node: str | None
+) -> Sequence[Action]:
+    """Return what Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes
+    the entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
+    limit = TimeLimit(stretch(STARTS_WITHIN_S))
+    said = None
+    while True:
+        guard = Guard(intent.vm, intent.source, last_node, _must_stay(run.cluster, intent))
+        release = Release([own], intent.confirmed, run.unchecked, guard)
+        answer = await examine_release(run.backend, release)
+        vm = require_vm(run.cluster, intent.vm)
+        is_gone = vm.missing and (not found.missing or await has_died(run.backend, vm))
+        if found.node is not None and (vm.node is None or is_gone):
+            raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
+        if isinstance(answer, Go):
+            return answer.actions
+        if not answer.may_pass or limit.is_over():
+            problem = (
+                f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
+                f"Pacemaker would immediately {answer.why}"
+            )
+            require_no_holds(run, intent, problem)
+            run.entry.close(f"left in maintenance: {answer.why}")
+            raise WorkflowFailed(problem, fix=advise_recovery(vm.id))
+        if answer.why != said:
+            said = answer.why
+            run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
+        await asyncio.sleep(STARTS_WITHIN_S / 10)
+
+
+def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
+    """Return whether this is an abort, and the VM has reached another node all the same."""
+    return intent.kind == RescueMode.ABORT and vm.node not in (None, intent.source)
+
+
+def _must_stay(cluster: Cluster, intent: RescueIntent) -> bool:
+    """Return whether an abort came in time, and nobody has sent the VM elsewhere since."""
+    vm = require_vm(cluster, intent.vm)
+    is_in_time = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
+    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
+    is_sent_away = is_wanted_elsewhere(vm, intent.target) or any(c.node == vm.node for c in bans)
+    return is_in_time and not is_sent_away
+
+
+async def wait_until_stable(
+    run: Run, intent: RescueIntent, own: Hold, found: VM, planned: Sequence[Action]
+) -> VM:
+    """Wait until Pacemaker has done what it planned for the released VM, and return the VM."""
+    vm, before, too_late = intent.vm, own.before, _came_too_late(intent, found)
+    if planned and (too_late or found.node is None or require_vm(run.cluster, vm).is_disabled):
+        await settled(run.backend, [vm])  # until that begins, it seems to rest
+    return await run.until_vm(
+        vm,
+        lambda vm: _is_handed_back(run.cluster, vm, before) and (is_stable(vm) or _is_blocked(vm)),
+        "it to settle outside maintenance mode",
+        within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
+        idle=True,
+    )
+
+
+def is_stable(vm: VM) -> bool:
+    """Whether the VM is stable on one node, or proven to be on none."""
+    if vm.failed or is_pending(vm):
+        return False
+    if vm.state is VMState.STOPPED:
+        return not vm.nodes
+    return vm.state in (VMState.RUNNING, VMState.PAUSED) and len(vm.nodes) == 1
+
+
+def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
+    """Return whether the guard has ended. A colleague's maintenance may have taken its place."""
+    is_held = vm.own_maintenance == resource_commands.HELD or find_guard(cluster, vm.id) is not None
+    return vm.own_maintenance == before or not is_held
+
+
+def _is_blocked(vm: VM) -> bool:
+    """Return whether the VM rests in the blocked state, outside maintenance mode."""
+    return vm.state is VMState.BLOCKED and not vm.maintenance and not is_pending(vm)
+
+
+def report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
+    """Close the entry, and say where the VM is. Raises `WorkflowFailed` if its guest stopped."""
+    vm = intent.vm
+    if _is_blocked(now):
+        run.entry.close("blocked again")
+        what = f"{vm} was recovered, but its next migration failed too"
+        raise WorkflowFailed(what, fix=f"`vmferry why {vm}` shows the cause")
+    if vm in intent.confirmed and found.node is None:
+        text = f"the guest of {vm} had ended; Pacemaker manages it again: {standing_text(now)}"
+    else:
+        _require_guest_survived(run, intent, found, now)
+        text = _describe_place(intent, found, now)
+    if now.maintenance:
+        why = "It was in maintenance mode before, and stays"
+        if now.own_maintenance != intent.maintenance:
+            why = "Somebody has put it into maintenance mode meanwhile, and that stays"
+        text += f". {why}: `vmferry maintenance {vm} --end`"
+    run.entry.close(f"on {now.node}")
+    run.say(Stage.DONE, text)
+
+
+def _require_guest_survived(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
+    """Close the entry and raise `WorkflowFailed` if the guest was restarted or stopped."""
+    was_restarted_before = any(note.was_restarted for note in run.entry.notes)
+    was_restarted_since = was_started(calls(found), now)
+    was_stopped = intent.source is not None and now.node is None
+    if not (was_restarted_before or was_restarted_since or was_stopped):
+        return
+    run.entry.close("restarted")
+    if now.node:
+        raise WorkflowFailed(f"{intent.vm} was restarted; it is {now.state.value} on {now.node}")
+    why = ", as somebody has set target-role=Stopped" if now.is_disabled else ""
+    raise WorkflowFailed(f"the guest of {intent.vm} was stopped{why}; Pacemaker manages it again")
+
+
+def _describe_place(intent: RescueIntent, found: VM, now: VM) -> str:
+    """Say where a rescue has left a VM that came to no harm. `found`: the VM after its probe."""
+    vm = intent.vm
+    if now.node is None:
+        return f"{vm} is stopped, and Pacemaker manages it again"
+    if intent.kind == RescueMode.ABORT and now.node != intent.source:
+        return f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
+    if _came_too_late(intent, found):
+        return f"too late to abort: {vm} moved live to {found.node} and back, without a restart"
+    return f"{vm} is on {now.node}; its guest was not restarted"
+
+
+async def report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
+    """Report the VM's state after somebody else has ended its maintenance. Raises `WorkflowFailed`
+    if its guest was restarted."""
+    vm = intent.vm
+    now = await run.until_vm(vm, is_stable, "it to settle", within_s=RELEASED_WITHIN_S, idle=True)
+    await end_holds(run, intent)
+    require_no_holds(run, intent)
+    run.entry.close("taken out of maintenance by somebody else")
+    text = f"somebody else took {vm} out of maintenance mode: it is {now.state.value} on {now.node}"
+    if was_started(intent.calls, now):
+        raise WorkflowFailed(f"{text}, and was restarted")
+    run.say(Stage.DONE, f"{text}, and was not restarted")

@@ -1,0 +1,188 @@
+"""List the commands of a rescue, and ask the scheduler what they would cause."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from backends.analysis.op_history import calls, failed_migration
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.intents import RescueIntent
+from backends.model.change import Hold
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    ConstraintKind,
+)
+from backends.model.commands import constraint_commands, guest_commands, resource_commands
+from backends.model.plan import Action, Command
+from backends.model.replace import replace
+from backends.operations.checks.bystanders import find_bystanders
+from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.constraints import (
+    list_clearing,
+    list_group_clearing,
+    list_removable,
+)
+from backends.operations.supervising.rescue.hand_back import (
+    find_guard,
+)
+from backends.operations.supervising.rescue.holds import (
+    find_diverted,
+    find_holds,
+    with_holds,
+)
+from backends.operations.supervising.rescue.location import (
+    list_probe_commands,
+    skip_due_stops,
+)
+from backends.operations.supervising.rescue.mode import RescueMode
+
+Causes = tuple[Constraint, ...] | None
+"""See `RescueIntent.earlier` and `RescueIntent.shown`. Without both, `plan_rescue` chooses."""
+
+
+def make_intent(cluster: Cluster, vm: VM, mode: RescueMode) -> RescueIntent:
+    """Build the intent of a rescue. The VM keeps its constraints unless it has a migration, a
+    failed migration or the record of a move."""
+    migration, failed = cluster.migration(vm.id), failed_migration(vm)
+    source: str | None
+    if migration is not None:
+        source, target = migration.source, migration.target
+    elif failed is not None:
+        source, target = failed.node, failed.target
+    else:
+        moves = (r.prefers for r in cluster.records if r.resource == vm.id and r.prefers)
+        source, target = vm.node, next(moves, None)
+    guard = find_guard(cluster, vm.id)
+    return RescueIntent(
+        kind=mode.value,
+        vm=vm.id,
+        source=source,
+        target=target,
+        keep=not (migration or failed or target),
+        calls=calls(vm),
+        maintenance=guard.maintenance.before if guard and guard.maintenance else vm.own_maintenance,
+    )
+
+
+def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
+    """Return the constraints that an automatic rescue may remove: the preference for the target,
+    and a ban from the source if this operation has set it."""
+    intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
+
+    def is_cause(each: Constraint) -> bool:
+        if each.kind is ConstraintKind.PREFER:
+            return each.node == intent.target
+        return each.node == intent.source and run.has_sent(
+            constraint_commands.ban(each.vm, each.node or "")
+        )
+
+    return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
+
+
+def list_rescue_commands(
+    cluster: Cluster,
+    vm: VM,
+    mode: RescueMode,
+    holds: Sequence[Hold] = (),
+    earlier: Causes = None,
+    shown: Causes = None,
+) -> tuple[Command, ...]:
+    """Return the commands that will be sent, in order, to be shown to the operator."""
+    intent = replace(make_intent(cluster, vm, mode), earlier=earlier, shown=shown)
+    abort = guest_commands.abort_job(vm.domain or vm.id, intent.source or "")
+    if mode is RescueMode.CUT:
+        return (abort,)
+    inner = (
+        *([abort] if mode is RescueMode.ABORT else ()),
+        *skip_due_stops(cluster),
+        *list_clearing(intent, cluster),
+        *list_probe_commands(cluster, vm),
+    )
+    return (
+        resource_commands.hold(vm.id, vm.id),
+        *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
+        *list_group_clearing(intent, cluster),
+        resource_commands.release(vm.id, intent.maintenance),
+    )
+
+
+class RescuePlan(Struct, frozen=True):
+    """The commands of a rescue, and their effect on other resources."""
+
+    commands: tuple[Command, ...]
+    actions: tuple[Action, ...] = ()
+    """What Pacemaker would do to other resources, meanwhile or afterwards."""
+    stopped: tuple[str, ...] = ()
+    """The other VMs whose guests it would stop, such as those that had made room for this one."""
+    held: tuple[Hold, ...] = ()
+    """The other resources that are in maintenance mode meanwhile."""
+    objection: str | None = None
+    """Why the rescue would be in vain."""
+    shown: Causes = None
+    """The only constraints that it may remove."""
+
+
+async def plan_rescue(
+    backend: Backend, vm: VM, mode: RescueMode, earlier: Causes = None, shown: Causes = None
+) -> RescuePlan:
+    """Return the commands of a rescue, with those that keep bystanders running, and what they
+    cause.
+
+    Raises what `Backend.simulate` raises.
+    """
+    cluster = backend.cluster
+    if earlier is None and shown is None:
+        shown = list_removable(make_intent(cluster, vm, mode), cluster)
+    plain = list_rescue_commands(cluster, vm, mode, earlier=earlier, shown=shown)
+    if mode is RescueMode.CUT:
+        return RescuePlan(plain)
+    diverted: Sequence[Hold] = ()
+    if mode is not RescueMode.GUARD:
+        diverted = await find_diverted(backend, vm.id, plain)
+    if mode is RescueMode.RECOVER:
+        diverted = [hold for hold in diverted if hold.migration]
+
+    def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
+        return list_rescue_commands(
+            cluster, vm, mode, [*dict.fromkeys((*diverted, *holds))], earlier, shown
+        )
+
+    bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)
+    sent = commands_with(bystanders.holds)
+    others = tuple(action for action in bystanders.actions if action.resource != vm.id)
+    own = [action for action in bystanders.actions if action.resource == vm.id]
+    is_futile = mode is RescueMode.ABORT and bool(own)
+    return RescuePlan(
+        commands=sent,
+        actions=others,
+        stopped=_list_stopped_bystanders(cluster, vm.id, others, diverted),
+        held=(*find_holds(cluster, vm.id), *diverted, *bystanders.holds),
+        objection=_explain_futile_abort(vm, own) if is_futile else None,
+        shown=shown,
+    )
+
+
+def _list_stopped_bystanders(
+    cluster: Cluster, rescued: str, actions: Sequence[Action], diverted: Sequence[Hold]
+) -> tuple[str, ...]:
+    """Return the other VMs whose guests a rescue with these actions and holds may stop."""
+    # One that is still shutting down may have begun its start before it is held.
+    restarting = (hold.resource for hold in diverted if hold.migration is None)
+    racing = (name for name in restarting if require_vm(cluster, name).nodes)
+    names = dict.fromkeys((*stopped_guests(cluster, actions), *racing))
+    return tuple(name for name in names if name != rescued)
+
+
+def _explain_futile_abort(vm: VM, planned: Sequence[Action]) -> str:
+    """Explain why an abort is refused if Pacemaker would move the VM again at once."""
+    return (
+        f"after the abort Pacemaker would immediately {' and '.join(map(str, planned))}: it "
+        f"prefers {vm.id} there even without a move. Before you abort the next migration, give "
+        f"{vm.id} a location constraint for its node, or more stickiness"
+    )

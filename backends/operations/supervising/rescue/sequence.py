@@ -1,0 +1,205 @@
+"""The steps by which a guest survives the end of its migration.
+
+Each step looks at the cluster state first, so that an interrupted rescue can go on from any step.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Collection
+from functools import partial
+from weakref import WeakKeyDictionary
+
+from backends.aio.limits import stretch
+from backends.analysis.op_history import runs_on_after_failure, was_started
+from backends.analysis.preconditions import unprotected
+from backends.backend import Backend
+from backends.journal.intents import RescueIntent
+from backends.model.cluster import VM, Cluster, Fencing
+from backends.model.commands import resource_commands
+from backends.model.errors import (
+    ClusterStopped,
+    Outdated,
+    TimedOut,
+    Unreachable,
+    WorkflowFailed,
+)
+from backends.model.replace import replace
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import SHOWN_WITHIN_S
+from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.absence import fenced_nodes
+from backends.operations.supervising.rescue.constraints import (
+    list_clearing,
+)
+from backends.operations.supervising.rescue.hand_back import (
+    find_guard,
+    find_own_hold,
+    is_own_maintenance,
+    release_vm,
+    report_ended_maintenance,
+    report_result,
+    wait_until_stable,
+)
+from backends.operations.supervising.rescue.holds import (
+    begin_holds,
+    end_holds,
+    find_arrived,
+    hold_bystanders,
+    list_recorded_holds,
+    list_remaining_holds,
+    locate_bystanders,
+    record_holds,
+    require_no_holds,
+)
+from backends.operations.supervising.rescue.jobs import end_copy
+from backends.operations.supervising.rescue.location import (
+    ENDED_WITHIN_S,
+    MaintenanceEnded,
+    finish_arrivals,
+    is_pending,
+    locate_guest,
+    require_maintenance,
+)
+from backends.operations.supervising.rescue.mode import RescueMode
+
+LOOK_AGAIN_S = 1.0
+SILENT_FOR_S = 60.0
+"""If the queried node dies, another one has replaced it by then."""
+GIVEN_BACK_WITHIN_S = 60.0
+"""Whoever put the VM into maintenance has ended that by then, or is gone."""
+
+_PROBING: WeakKeyDictionary[Backend, asyncio.Lock] = WeakKeyDictionary()
+"""No rescue may end a maintenance on which the probe of another one relies."""
+
+
+async def finish_rescue(
+    run: Run, intent: RescueIntent, on_held: Callable[[], None] = lambda: None
+) -> None:
+    """Carry out the steps that are still to do. If the queried node stops answering, or the guest
+    ends after its probe, start again from the first step. `on_held` is called as soon as a failure
+    of the copy would stop no guest.
+
+    Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
+    over.
+    """
+    end, fenced_before = 0.0, fenced_nodes(run.cluster)
+    while True:
+        began = time.monotonic()
+        try:
+            await _take_steps(run, intent, fenced_before, on_held)
+            return
+        except (Unreachable, TimedOut, ClusterStopped, Outdated) as error:
+            now = time.monotonic()
+            if not end or now - began > stretch(SILENT_FOR_S):
+                end = now + stretch(SILENT_FOR_S)  # it had worked for a while: count from now
+            elif now > end:
+                raise
+            run.say(Stage.FOLLOWING, f"trying again: {error}")
+        await asyncio.sleep(LOOK_AGAIN_S)
+        await run.backend.wait_for_answer()
+
+
+async def _take_steps(
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], on_held: Callable[[], None]
+) -> None:
+    """Hold the VM, let its migration end, remove its constraint, probe it, and release it."""
+    name = intent.vm
+    vm = require_vm(run.cluster, name)
+    is_own_guard = not vm.maintenance or is_own_maintenance(run, name)
+    if not vm.maintenance and (reason := unprotected(run.cluster, vm)):
+        run.entry.close("an option stands in the way")
+        raise WorkflowFailed(f"{name} was left unchanged: {reason.reason}", fix=reason.fix)
+
+    intent = await _hold_vm_and_bystanders(run, intent, is_own_guard=is_own_guard)
+    on_held()
+    ended = await _let_migration_end(run, intent, vm)
+    if not is_own_guard:
+        run.say(Stage.FOLLOWING, f"waiting until {name} is out of maintenance mode")
+        await run.until(
+            lambda now: not require_vm(now, name).maintenance, within_s=GIVEN_BACK_WITHIN_S
+        )
+    try:
+        await finish_arrivals(run)
+        require_guard = partial(require_maintenance, run.backend, name)
+        await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=require_guard)
+        await _probe_and_release(run, intent, fenced_before, ended)
+    except MaintenanceEnded:
+        await report_ended_maintenance(run, intent)
+
+
+async def _hold_vm_and_bystanders(
+    run: Run, intent: RescueIntent, *, is_own_guard: bool
+) -> RescueIntent:
+    """Put the VM and what depends on it into maintenance mode. Return the intent, with the value of
+    `maintenance` that the VM is to have afterwards."""
+    name = intent.vm
+    has_planned_holds = bool(list_recorded_holds(run.entry))
+    if is_own_guard:
+        arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
+        record_holds(run.entry, arrived)
+        holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
+        await run.during_copy(lambda _: holds, Stage.GUARDING)
+        await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
+    if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
+        # A colleague has set it by hand, perhaps only just now.
+        intent = replace(intent, maintenance=require_vm(run.cluster, name).own_maintenance)
+    if has_planned_holds:
+        await begin_holds(run, name)
+    elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
+        await hold_bystanders(run, intent)
+    return intent
+
+
+async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
+    """Abort the copy if that is due, wait for the end of the migration, and return the VM then."""
+    if intent.kind == RescueMode.ABORT or _is_target_leaving(run.cluster, intent.vm):
+        await end_copy(run, vm, intent.source or "")
+    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    ended = await run.until_vm(
+        intent.vm,
+        lambda vm: not is_pending(vm),
+        "the end of the migration",
+        within_s=ENDED_WITHIN_S,
+    )
+    if was_started(intent.calls, ended):
+        # The probe will delete the history that shows this.
+        text = "it had been restarted before it was guarded"
+        run.entry.note(Stage.FOLLOWING, text, was_restarted=True)
+    return ended
+
+
+async def _probe_and_release(
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], ended: VM
+) -> None:
+    """Find out where the guests run, end their holds, and report the result. `ended`: the VM at the
+    end of its migration. Raises `WorkflowFailed` and `MaintenanceEnded`."""
+    probing = _PROBING.setdefault(run.backend, asyncio.Lock())
+    async with probing:
+        await hold_bystanders(run, intent)
+        aborts_job = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
+        await locate_guest(run, intent, fenced_before, aborts_job=aborts_job)
+        found = require_vm(run.cluster, intent.vm)
+        await locate_bystanders(run, intent, fenced_before)
+        # What must run with the VM follows it first: while held, it would attract the VM.
+        await end_holds(run, intent)
+        is_holding = bool(list_remaining_holds(run))  # later holds are for the next migration
+        own = find_own_hold(run.cluster, intent)
+        last_node = runs_on_after_failure(ended) or ended.node
+        planned = await release_vm(run, intent, own, found, last_node)
+    now = await wait_until_stable(run, intent, own, found, planned)
+    if is_holding:
+        async with probing:
+            await end_holds(run, intent)
+        require_no_holds(run, intent)
+    report_result(run, intent, found, now)
+
+
+def _is_target_leaving(cluster: Cluster, vm: str) -> bool:
+    """Whether the VM is being migrated to a node that is shutting down, where no probe would find
+    it."""
+    migration = cluster.migration(vm)
+    target = cluster.node(migration.target or "") if migration is not None else None
+    return target is not None and target.shutting_down
