@@ -10,8 +10,8 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.power import POWER_RUNS
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.checks.facts import confirm_facts
-from backends.operations.checks.losses import URGENT_WITHIN_S, find_losses, require_accepted
+from backends.operations.checks.feasibility import confirm_facts
+from backends.operations.checks.state_losses import URGENT_WITHIN_S, find_losses, require_accepted
 from backends.operations.outcome import describe_news
 from backends.operations.planning.proposal import AnyProposal, Consent
 from backends.operations.progress import Progress, ProgressCallback, Stage

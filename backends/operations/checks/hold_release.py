@@ -22,7 +22,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import is_active
-from backends.operations.checks.facts import find_moves, require_live, require_newest_data
+from backends.operations.checks.feasibility import find_moves, require_live, require_newest_data
 from backends.operations.checks.overlooked import why_overlooked
 from backends.operations.checks.protection import needs_block
 from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects

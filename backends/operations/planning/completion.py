@@ -18,7 +18,7 @@ from backends.model.findings import Finding, Report
 from backends.model.plan import ActionKind, Command, Verdict
 from backends.model.record import describe_settings
 from backends.model.replace import replace
-from backends.operations.checks.facts import Judgement, find_moves, judge_actions
+from backends.operations.checks.feasibility import Judgement, find_moves, judge_actions
 from backends.operations.checks.libvirt_down import (
     why_probe_fences,
     why_target_is_fenced,

@@ -25,11 +25,11 @@ from backends.model.findings import Code, Doubt, Report, Topic
 from backends.model.impact import Effect
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.checks.facts import find_moves
+from backends.operations.checks.feasibility import find_moves
 from backends.operations.checks.libvirt_down import (
     warn_of_unknown,
 )
-from backends.operations.checks.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
+from backends.operations.checks.state_losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.planning.proposal import (
     Level,
     P,

@@ -16,7 +16,7 @@ from backends.model.plan import Command, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
 from backends.operations.checks.bystanders import warn_of_stopped_storage
-from backends.operations.checks.risks import list_known_risks
+from backends.operations.checks.migration_risks import list_known_risks
 from backends.operations.checks.safeguards import (
     Safeguards,
     derive_safeguards,

@@ -21,9 +21,9 @@ from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.checks.facts import Judgement
-from backends.operations.checks.losses import GuestLoss
+from backends.operations.checks.feasibility import Judgement
 from backends.operations.checks.safeguards import Safeguards
+from backends.operations.checks.state_losses import GuestLoss
 from backends.operations.outcome import Goal
 from backends.operations.planning.outlook import Outlook
 from backends.operations.sending.run import Run

@@ -13,11 +13,15 @@ from backends.model.consent import AcceptedLoss
 from backends.model.errors import Refused
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
-from backends.operations.checks.facts import require_checked, require_live, require_newest_data
+from backends.operations.checks.feasibility import (
+    require_checked,
+    require_live,
+    require_newest_data,
+)
 from backends.operations.checks.hold_release import Keep, Release, examine_release, list_held
 from backends.operations.checks.libvirt_down import why_target_is_fenced
-from backends.operations.checks.losses import find_losses, is_start_at_home, require_accepted
 from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
+from backends.operations.checks.state_losses import find_losses, is_start_at_home, require_accepted
 from backends.operations.progress import Stage
 from backends.operations.sending.sender import Sender
 

@@ -31,7 +31,7 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.checks.hold_release import list_held
-from backends.operations.checks.risks import require_known_risks
+from backends.operations.checks.migration_risks import require_known_risks
 from backends.operations.checks.safeguards import (
     Safeguards,
     choose_safeguards,

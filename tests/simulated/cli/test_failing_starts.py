@@ -10,8 +10,8 @@ from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations import execution as runner
 from backends.operations.checks import hold_release as release
-from backends.operations.checks.losses import find_losses
 from backends.operations.checks.overlooked import why_overlooked
+from backends.operations.checks.state_losses import find_losses
 
 FILE = "/etc/libvirt/vm/web1.xml"
 RESTART, COLD_MOVE = "restart web1 --yes", "migrate web1 bravo --yes --allow-reboot"

@@ -19,8 +19,8 @@ from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import warn_of_stopped_storage
-from backends.operations.checks.losses import find_losses
 from backends.operations.checks.side_effects import add_later_stops, predict_side_effects
+from backends.operations.checks.state_losses import find_losses
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.rescue.plan import plan_rescue
 from backends.operations.workflows.change.commands import plan_change

@@ -12,7 +12,7 @@ from backends.journal.intents import AdoptionIntent
 from backends.model.errors import Refused
 from backends.model.findings import Code, Finding, Report, State
 from backends.model.impact import Start
-from backends.operations.checks.losses import GuestLoss
+from backends.operations.checks.state_losses import GuestLoss
 from backends.operations.planning.proposal import Level, Remark
 from backends.operations.workflows.adoption.survey import Presence
 from backends.operations.workflows.fixes.shortcomings import Fitting

@@ -11,7 +11,7 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.errors import GuestBusy
 from backends.model.plan import Action, ActionKind
 from backends.model.text import span_text
-from backends.operations.checks.facts import find_busy
+from backends.operations.checks.feasibility import find_busy
 
 ASK_EVERY_S = 10.0
 WAIT_S = 900.0

@@ -20,7 +20,7 @@ from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, V
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.bystanders import find_dependents
-from backends.operations.checks.facts import find_busy
+from backends.operations.checks.feasibility import find_busy
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run

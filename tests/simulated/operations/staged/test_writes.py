@@ -14,10 +14,10 @@ from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
-from backends.operations.checks.facts import require_live
-from backends.operations.checks.losses import find_losses
+from backends.operations.checks.feasibility import require_live
 from backends.operations.checks.safeguards import can_protect
 from backends.operations.checks.side_effects import add_later_stops
+from backends.operations.checks.state_losses import find_losses
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent
 from backends.operations.progress import Stage

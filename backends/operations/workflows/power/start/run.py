@@ -18,10 +18,10 @@ from backends.model.power import SHUTDOWN_RUN
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
 from backends.model.text import all_of, some_of, with_reason
-from backends.operations.checks.facts import Judgement, confirm_facts
-from backends.operations.checks.losses import find_losses, require_accepted
+from backends.operations.checks.feasibility import Judgement, confirm_facts
 from backends.operations.checks.second_instances import rule_out_second_instances
 from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.checks.state_losses import find_losses, require_accepted
 from backends.operations.planning.overview import fit_rows
 from backends.operations.planning.proposal import Proposal
 from backends.operations.planning.sizes import read_sizes

@@ -18,7 +18,7 @@ from backends.model.findings import Code, Doubt, Finding, Report, State, StateLo
 from backends.model.impact import HARMLESS, Effect, Start
 from backends.model.loss import Loss, LossKind
 from backends.model.plan import Action, ActionKind, Unchecked
-from backends.operations.checks.facts import find_moves
+from backends.operations.checks.feasibility import find_moves
 from backends.operations.checks.unmounts import find_killed_domains
 from backends.operations.states import require_vm
 
