@@ -117,7 +117,7 @@ def small_cluster() -> SimulatedBackend:
 
 async def begin_with_shutdown(operator: Operator) -> None:
     operator.main.action_start("rolling_reboot")
-    await operator.until_sees("or shut down during")
+    await operator.until_sees("or shut down meanwhile")
     await operator.press("ctrl+w")
     await operator.until_sees("off until bravo is back")
     await operator.type("REBOOT")
