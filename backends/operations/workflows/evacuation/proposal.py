@@ -92,31 +92,52 @@ async def propose_evacuation(
         await sampling
     finally:
         await cancel(sampling)
-    reserved = why_reserved(require_node(context.backend.cluster, node))
+
+    reserved = why_reserved(require_node(backend.cluster, node))
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
     plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
-    cluster = expect_protection(context, (each.vm for each in plan.vms), permanent=protect)
-    alone = await find_tied(backend, [move.vm for move in plan.moves])
-    alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
-    vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
-    plan = replace(plan, vms=tuple(vms))
+    plan = await _mark_vms_that_move_alone(context, plan, protect=protect)
     if at_once is None and way is EvacuationWay.VM_BY_VM:
         at_once = await choose_at_once(context, plan)
     plan = replace(plan, at_once=at_once or plan.at_once)
+    return await _propose_with_fallback(context, plan, way, on_queue)
+
+
+async def _mark_vms_that_move_alone(
+    context: Context, plan: EvacuationPlan, *, protect: bool
+) -> EvacuationPlan:
+    """Mark the VMs of the plan that must not migrate at the same time as others."""
+    cluster = expect_protection(context, (each.vm for each in plan.vms), permanent=protect)
+    alone = await find_tied(context.backend, [move.vm for move in plan.moves])
+    alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
+    vms = tuple(replace(each, alone=each.vm in alone) for each in plan.vms)
+    return replace(plan, vms=vms)
+
+
+async def _propose_with_fallback(
+    context: Context,
+    plan: EvacuationPlan,
+    way: EvacuationWay,
+    on_queue: Callable[[MoveQueue], None],
+) -> Proposal[EvacuationPlan]:
+    """Propose the whole plan. If it stops a guest or overfills a node, add its harmless moves as
+    the fallback."""
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
-    if way is EvacuationWay.STANDBY or not (plan.interrupted(way) or plan.misfits):
+    if way is EvacuationWay.STANDBY:
+        return await whole  # A standby cannot leave a VM behind.
+    if not plan.interrupted(way) and not plan.misfits:
         return await whole
 
-    async def others() -> Proposal[EvacuationPlan]:
+    async def propose_harmless_part() -> Proposal[EvacuationPlan]:
         part = await without_harmful_moves(context.backend, plan)
         return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
 
-    proposal, fallback = await asyncio.gather(whole, others())
+    proposal, fallback = await asyncio.gather(whole, propose_harmless_part())
     if proposal.table.overview and (short := describe_shortages(proposal.table.overview.memory)):
         remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
         fallback = fallback.with_effects(remark)
-    if (why := proposal.refusal) is not None and fallback.refusal is None:
-        fallback = fallback.with_leading_warnings(f"a standby is refused: {why}")
+    if proposal.refusal is not None and fallback.refusal is None:
+        fallback = fallback.with_leading_warnings(f"a standby is refused: {proposal.refusal}")
     return replace(proposal, fallback=fallback)
 
 
@@ -129,6 +150,7 @@ async def _judge_shutdown(context: Context, node: str) -> Shutdown:
 
 
 def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
+    """Return the warning against rebooting the node or powering it off; `None` if that is safe."""
     reasons = "; ".join((*shutdown.objections, *shutdown.waits))
     if reasons:
         return f"do not reboot {node} or power it off, because {reasons}"
@@ -145,64 +167,89 @@ def _draft(
     *,
     allow_reboot: bool,
 ) -> Proposal[EvacuationPlan]:
+    """Draft the evacuation. It is whole if it ends with the standby; otherwise it only moves
+    VMs."""
     cluster, node = context.backend.cluster, plan.node
-    sent, standby = (
-        plan.commands(way, allow_reboot=allow_reboot),
-        node_commands.standby(node, on=True),
-    )
-    is_whole = standby in sent
-    stopped = plan.interrupted(way) if is_whole else ()
-    targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
-    forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
-    loads, objections = plan.loads(way), plan.objections if is_whole else ()
-    overfilled = tuple(load.node for load in loads if is_whole and load.fits is False)
-    harm = " and stop guests" if stopped else " and overfill" if overfilled else ""
-    actions = plan.actions(way, standby=is_whole)
+    sent = plan.commands(way, allow_reboot=allow_reboot)
+    is_whole = node_commands.standby(node, on=True) in sent
+    is_vm_by_vm = way is EvacuationWay.VM_BY_VM
+    targets = {move.vm: move.node for move in plan.moves} if is_vm_by_vm else {}
     adopted = find_left_behind(cluster, node)
-    reverted = {each.resource for each in actions} | {each.cause for each in adopted}
+    work = Work(
+        commands=(*sent, *list_removals(cluster, adopted)),
+        actions=plan.actions(way, standby=is_whole),
+        adopted=adopted,
+        evacuates=node,
+        audited=PlannedMoves(targets, sent),
+        version=plan.version,
+    )
+    stakes = Stakes()
+    if is_whole:
+        overfilled = tuple(load.node for load in plan.loads(way) if load.fits is False)
+        stakes = Stakes(stopped=plan.interrupted(way), overfilled=overfilled)
+    protected = tuple(each.vm for each in plan.vms) if plan.protections else ()
     return Proposal(
         context=context,
         plan=plan,
-        run=partial(_run, way, on_queue),
-        goal=partial(list_unmet, plan.node),
+        run=partial(_run_evacuation, way, on_queue),
+        goal=partial(list_unmet, node),
         name=node,
         title=f"Evacuate {node} {way.value}",
-        label=f"Evacuate{harm}" if is_whole else "Move the others",
+        label=_choose_label(stakes, is_whole=is_whole),
         doing=f"evacuating {node}",
-        work=Work(
-            commands=(*sent, *list_removals(cluster, adopted)),
-            adopted=adopted,
-            evacuates=node,
-            actions=actions,
-            audited=PlannedMoves(targets, sent),
-            version=plan.version,
-        ),
-        migrations=Migrations(
-            protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
-            at_once=plan.at_once,
-        ),
+        work=work,
+        migrations=Migrations(protected=protected, at_once=plan.at_once),
         traits=Traits(has_checklist=True),
         table=VmTable(
             rows=tuple(_list_rows(cluster, plan, way, is_whole=is_whole)),
-            editable=Editable.ALL
-            if way is EvacuationWay.VM_BY_VM and plan.vms
-            else Editable.NOTHING,
+            editable=Editable.ALL if is_vm_by_vm and plan.vms else Editable.NOTHING,
         ),
         briefing=Briefing(
-            main_commands=(standby,) if is_whole else (),
-            effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
-            warnings=(
-                *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
-                *plan.warnings,
-                *_describe_abandoned(cluster, reverted),
-                *(_describe_load(load) for load in loads if load.fits is None),
-            ),
+            effects=tuple(_list_effects(cluster, plan, way, is_whole=is_whole)),
+            warnings=tuple(_list_warnings(cluster, plan, way, work)),
+            main_commands=(node_commands.standby(node, on=True),) if is_whole else (),
             steps=tuple(command.purpose for command in sent),
-            risks=tuple(_describe_load(load) for load in loads if load.fits is False),
+            risks=tuple(_describe_load(load) for load in plan.loads(way) if load.fits is False),
         ),
-        stakes=Stakes(overfilled=overfilled, stopped=stopped),
-        refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
+        stakes=stakes,
+        refusal=_find_refusal(plan, way, is_whole=is_whole),
     )
+
+
+def _choose_label(stakes: Stakes, *, is_whole: bool) -> str:
+    """Return the text of the confirming button, which names the worst that the evacuation does."""
+    if not is_whole:
+        return "Move the others"
+    if stakes.stopped:
+        return "Evacuate and stop guests"
+    if stakes.overfilled:
+        return "Evacuate and overfill"
+    return "Evacuate"
+
+
+def _find_refusal(plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool) -> str | None:
+    """Return why the standby that this evacuation needs must not be set; `None` if it may."""
+    forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
+    if remaining := describe_remaining(plan.node, forbidding):
+        return remaining
+    if is_whole and plan.objections:
+        return "; ".join(plan.objections)
+    return None
+
+
+def _list_warnings(
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, work: Work
+) -> Iterator[str]:
+    """Yield the plan's warnings, and those on strays, abandoned records and unknown memory."""
+    for text in describe_strays(cluster, plan.node):
+        yield f"{text}: the node will not be empty"
+    yield from plan.warnings
+    reverted = {action.resource for action in work.actions}
+    reverted |= {record.cause for record in work.adopted}
+    yield from _describe_abandoned(cluster, reverted)
+    for load in plan.loads(way):
+        if load.fits is None:
+            yield _describe_load(load)
 
 
 def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[str]:
@@ -231,21 +278,20 @@ def _list_rows(
         elif is_whole:
             yield row
         else:
-            would = (
-                "stop it"
-                if outcome is Outcome.STOP
-                else f"restart it on {target or 'another node'}"
-            )
+            would = f"restart it on {target or 'another node'}"
+            if outcome is Outcome.STOP:
+                would = "stop it"
             why = f"{row.why}; a standby would {would}"
             yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
 
 
-def _effects(
+def _list_effects(
     cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
 ) -> Iterator[Remark]:
+    """Yield the headline, then remarks on a missing standby, pinned VMs and side effects."""
     node, stopped = plan.node, plan.interrupted(way)
     count = sum(not each.is_elsewhere for each in plan.vms)
-    yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
+    yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_describe_method(plan, way)}")
     if not is_whole:
         unless = f"unless you confirm the stop of {some_of(stopped)}"
         when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
@@ -259,17 +305,21 @@ def _effects(
         yield Remark(f"also: {action}{onto}", level)
 
 
-def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
+def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
+    """Say how the VMs leave the node, such as `live moves, one after the other`."""
     if way is EvacuationWay.STANDBY:
         return "Pacemaker moves all VMs at once"
     if not plan.moves:
         is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
         return "the standby moves them" if is_any_live else "none moves live"
-    together = sum(not each.alone for each in plan.vms) > 1 and plan.at_once > 1
-    return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
+    several_can_share = sum(not each.alone for each in plan.vms) > 1
+    if several_can_share and plan.at_once > 1:
+        return f"live moves, up to {plan.at_once} at once"
+    return "live moves, one after the other"
 
 
 def _describe_load(load: Memory) -> str:
+    """Say how much memory a target needs for its new guests, and how much it has free."""
     pages = " of huge pages" if load.huge_pages else ""
     needed = f"{load.node}: {bytes_text(load.added)}{pages} needed"
     if load.free is None:
@@ -277,18 +327,23 @@ def _describe_load(load: Memory) -> str:
     return f"{needed}, {bytes_text(load.free)} free"
 
 
-async def _run(
+async def _run_evacuation(
     way: EvacuationWay,
     on_queue: Callable[[MoveQueue], None],
     proposal: Proposal[EvacuationPlan],
     run: Run,
 ) -> None:
+    """Carry out the confirmed evacuation. Its last line adds what is left behind, and whether the
+    node may be switched off."""
     context, plan = proposal.context, proposal.plan
     results: list[Progress] = []
 
     def hold_result(progress: Progress) -> None:
-        is_result = progress.stage is Stage.DONE and not progress.vm
-        (results.append if is_result else run.report)(progress)
+        """Pass progress on, but keep the last line back until the advice can be added."""
+        if progress.stage is Stage.DONE and not progress.vm:
+            results.append(progress)
+        else:
+            run.report(progress)
 
     evacuation = Evacuation(
         replace(run, report=hold_result),
@@ -301,21 +356,29 @@ async def _run(
         on_queue(evacuation.queue)
     await evacuation.run()
     kept = await revert_left_behind(run, plan.node)
+    advice = await _advise_on_shutdown(context, plan.node)
+    reverted = {record.cause for record in proposal.work.adopted}
+    abandoned = list(_describe_abandoned(run.cluster, reverted))
+    for result in results:
+        texts = filter(None, (result.text, advice, kept, *abandoned))
+        run.report(replace(result, text="; ".join(texts)))
+
+
+async def _advise_on_shutdown(context: Context, node: str) -> str | None:
+    """Return what the operator must know before switching the emptied node off, if anything."""
     if context.report and (context.report.servers or context.report.replicas):
         # The storage on the nodes may have lost a replica since the plan.
         context = await with_report(replace(context, report=None))
-    shutdown = await _judge_shutdown(context, plan.node)
-    advice = _why_stay_up(plan.node, shutdown)
-    if advice is None and shutdown.waits_for_all:
-        advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
-    left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.work.adopted})]
-    for result in results:
-        run.report(
-            replace(result, text="; ".join(filter(None, (result.text, advice, kept, *left))))
-        )
+    shutdown = await _judge_shutdown(context, node)
+    if advice := _why_stay_up(node, shutdown):
+        return advice
+    if shutdown.waits_for_all:
+        return "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
+    return None
 
 
-def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:
+def _plan_undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:
+    """Add to a past evacuation how it is undone: by ending the standby, if that is still set."""
     node = cluster.node(intent.node)
     if node is None or not node.standby:
         why = f"{intent.node} is not in standby; {own_key('b')} on the board moves its VMs back"
@@ -328,5 +391,5 @@ EVACUATION = OperationSpec(
     lambda intent: f"evacuating {intent.node}",
     finish_evacuation,
     Order.NODES,
-    undo=_undo,
+    undo=_plan_undo,
 )

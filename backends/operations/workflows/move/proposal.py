@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby
 
@@ -15,10 +15,10 @@ from backends.analysis.moves.verdict import how_to_keep, make_plan
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import Cluster
+from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.overview import Editable, Fate, PlanEdits, Row
-from backends.model.plan import Plan, Verdict, VerdictKind
+from backends.model.plan import Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.checks.protection import protections
@@ -28,10 +28,12 @@ from backends.operations.planning.completion import advise, complete, expect_pro
 from backends.operations.planning.proposal import (
     Briefing,
     Context,
+    Migrations,
     Proposal,
     Remark,
     Traits,
     VmTable,
+    Work,
 )
 from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Stage
@@ -43,12 +45,14 @@ from backends.operations.workflows.move.run import complete_migration
 
 
 class MoveOptions(Struct, frozen=True):
+    """The choices that apply to all moves of a proposal."""
+
     protect: bool = False
-    """Set `on-fail=block` first, for good."""
+    """Set `on-fail=block` first, and keep it."""
     keep: bool = False
     """Keep the constraint of the move."""
     undoes: float | None = None
-    """When the action began that these moves take back."""
+    """When the action began that these moves undo."""
     only: frozenset[str] = frozenset()
     """The VMs that `keep` applies to, if not to all."""
     waiting: frozenset[str] = frozenset()
@@ -58,6 +62,7 @@ class MoveOptions(Struct, frozen=True):
     in_place: InPlace = field(default_factory=InPlace)
 
     def keeps(self, vm: str) -> bool:
+        """Return whether the constraint of this VM's move stays afterwards."""
         return self.keep and (vm in self.only or not self.only)
 
 
@@ -69,12 +74,13 @@ _PARALLEL = "only VMs that would survive a failed migration move in parallel"
 async def propose_move(
     context: Context, vms: Sequence[str], node: str, options: MoveOptions = _PLAIN
 ) -> MoveProposal:
-    """Raises what `Backend.plan` raises."""
+    """Propose to move these VMs to one node. Raises what `Backend.plan` raises."""
     plan = await context.backend.plan(vms, node, keep=options.keep)
     return await propose_moves(context, move_title(vms, node), [plan.verdict], options)
 
 
 def move_title(vms: Sequence[str], node: str) -> str:
+    """Return the heading of a plan that moves these VMs to one node."""
     return f"Move {some_of(vms)} to {node}"
 
 
@@ -89,11 +95,12 @@ async def propose_moves(
     """Propose the moves of the scheduler's verdicts, as the operator has edited them. If one is
     refused, all are. If they overfill a node, the fallback moves those that fit."""
     vms = [vm for each in verdicts for vm in each.vms]
+    # One VM that the operator has named needs no table. One that vmferry has chosen gets one.
     is_single = len(vms) == 1 and (options.undoes or title == move_title(vms, verdicts[0].node))
     blank = Proposal(
         context=context,
         plan=options,
-        run=_run,
+        run=_run_moves,
         name="",
         title=title,
         label="Move",
@@ -106,30 +113,40 @@ async def propose_moves(
         briefing=Briefing(effects=tuple(effects)),
     )
     verdicts = await _apply_edits(context, verdicts, context.edits, options)
-    whole = await _propose(blank, verdicts)
+    whole = await _draft_and_complete(blank, verdicts)
     if not is_single and any(verdict.busy for verdict in whole.migrations.verdicts):
         report = replace(whole.work.facts.report, awaits_jobs=True)  # The others can go first.
         blank = replace(blank, context=replace(context, report=report, is_fresh=True))
-        whole = await _propose(blank, verdicts)
+        whole = await _draft_and_complete(blank, verdicts)
     if not whole.stakes.overfilled or whole.table.overview is None:
         return whole
-    staying = [
-        replace(row, fate=Fate.STAYS if row.fate.stops_guest else row.fate, target=None)
-        for row in whole.table.overview.rows
-        if row.fate is Fate.NO_ROOM or row.fate.stops_guest
-    ]
-    names = frozenset(row.vm for row in staying)
-    part = await _propose(
-        replace(
-            blank,
-            context=whole.context,
-            label="Move the others",
-            table=replace(blank.table, rows=(*blank.table.rows, *staying)),
-        ),
-        await _apply_edits(context, verdicts, PlanEdits(names), options),
+    blank = replace(blank, context=whole.context)
+    fallback = await _propose_harmless_part(blank, verdicts, whole.table.overview.rows)
+    return replace(whole, fallback=fallback)
+
+
+async def _propose_harmless_part(
+    blank: MoveProposal, verdicts: Sequence[Verdict], rows: Sequence[Row]
+) -> MoveProposal | None:
+    """Propose only the moves that fit and stop no guest, according to the whole plan's `rows`.
+    Return `None` if they cannot be made without the others."""
+    staying = []
+    for row in rows:
+        if row.fate.stops_guest:
+            staying.append(replace(row, fate=Fate.STAYS, target=None))
+        elif row.fate is Fate.NO_ROOM:
+            staying.append(replace(row, target=None))
+    left_out = frozenset(row.vm for row in staying)
+    remaining = await _apply_edits(blank.context, verdicts, PlanEdits(left_out), blank.plan)
+    table = replace(blank.table, rows=(*blank.table.rows, *staying))
+    part = await _draft_and_complete(
+        replace(blank, label="Move the others", table=table), remaining
     )
-    is_possible = part.refusal is None and names.isdisjoint(a.resource for a in part.work.actions)
-    return replace(whole, fallback=part if is_possible else None)
+    if part.refusal is not None:
+        return None
+    if any(action.resource in left_out for action in part.work.actions):
+        return None  # The scheduler would take one of them along.
+    return part
 
 
 async def _apply_edits(
@@ -139,9 +156,11 @@ async def _apply_edits(
     constraints get another verdict than those that do not."""
 
     async def judge(vms: Sequence[str], node: str) -> Verdict:
+        """Ask the scheduler for its verdict on moving these VMs to the node."""
         return (await context.backend.plan(vms, node, keep=options.keeps(vms[0]))).verdict
 
-    cluster, edited = context.backend.cluster, []
+    cluster = context.backend.cluster
+    edited = []
     for verdict in verdicts:
         alike: dict[tuple[str, bool], list[str]] = {}
         for vm in verdict.vms:
@@ -151,6 +170,7 @@ async def _apply_edits(
         for (node, _), vms in alike.items():
             is_same = (tuple(vms), node) == (verdict.vms, verdict.node)
             edited.append(verdict if is_same else await judge(vms, node))
+    # The operator may also have given a target to a VM that was to stay.
     planned = {vm for each in edited for vm in each.vms}
     for vm, node in edits.targets.items():
         if vm not in planned and require_vm(cluster, vm).node != node:
@@ -158,7 +178,8 @@ async def _apply_edits(
     return edited
 
 
-async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProposal:
+async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProposal:
+    """Make a complete proposal of these moves. `blank` has what does not depend on them."""
     context, options = blank.context, blank.plan
     if not verdicts:
         return await complete(replace(blank, refusal="no VM is left to move"))
@@ -166,86 +187,103 @@ async def _propose(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProp
     tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
     proposal = await complete(_draft(blank, verdicts, tied))
     cluster = context.backend.cluster
-    plans = [
-        make_plan(cluster, e, keep=options.keeps(e.vms[0])) for e in proposal.migrations.verdicts
-    ]
-    steps = (*proposal.briefing.steps, *(step for plan in plans for step in plan.steps))
+    steps: list[str] = []
+    if not proposal.refusal:
+        steps += proposal.briefing.steps
+        # The steps follow from the completed verdicts, which include the doctor's findings.
+        for verdict in proposal.migrations.verdicts:
+            steps += make_plan(cluster, verdict, keep=options.keeps(verdict.vms[0])).steps
+    briefing = replace(proposal.briefing, steps=tuple(steps))
+    return replace(proposal, label=_choose_label(proposal), briefing=briefing)
+
+
+def _choose_label(proposal: MoveProposal) -> str:
+    """Return the text of the confirming button, which names the worst that the moves do."""
+    if proposal.stakes.stopped:
+        return "Move with reboot"
     if any(verdict.expected_failures for verdict in proposal.migrations.verdicts):
-        proposal = replace(proposal, label="Try anyway")
-    elif proposal.stakes.overfilled:
-        proposal = replace(proposal, label="Move and overfill")
-    label = "Move with reboot" if proposal.stakes.stopped else proposal.label
-    return replace(
-        proposal,
-        label=label,
-        briefing=replace(proposal.briefing, steps=() if proposal.refusal else steps),
-    )
+        return "Try anyway"
+    if proposal.stakes.overfilled:
+        return "Move and overfill"
+    return proposal.label
 
 
 def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[str]) -> MoveProposal:
-    context, options, cluster = blank.context, blank.plan, blank.context.backend.cluster
+    """Fill a blank proposal in with these moves. If one is refused, the draft is. `tied`: the VMs
+    that must not migrate at the same time as others."""
+    cluster = blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
-    freed = {node for vm, node in targets.items() if vm in options.waiting}
+    actions = tuple(action for verdict in verdicts for action in verdict.actions)
     draft = replace(
         blank,
         goal=partial(_list_misplaced, verdicts),
         name=vms[0].id if len(vms) == 1 else "",
         doing=f"moving {some_of([*targets])} to {all_of(dict.fromkeys(targets.values()))}",
-        work=replace(
-            blank.work,
-            actions=tuple(action for verdict in verdicts for action in verdict.actions),
-            version=verdicts[0].version,
-        ),
-        migrations=replace(blank.migrations, verdicts=tuple(verdicts)),
-        table=replace(
-            blank.table,
-            rows=tuple(row for row in blank.table.rows if row.target or row.vm not in targets),
-            given_room=frozenset(vm for vm, node in targets.items() if node in freed),
-        ),
-        briefing=replace(blank.briefing, risks=(_PARALLEL,) if len(vms) > 1 else ()),
+        work=Work(actions=actions, version=verdicts[0].version),
+        migrations=Migrations(verdicts=tuple(verdicts)),
+        table=_draft_table(blank, targets),
+        briefing=blank.briefing.plus(risks=[_PARALLEL] if len(vms) > 1 else []),
     )
-    if refused := [verdict for verdict in verdicts if verdict.kind is VerdictKind.REFUSED]:
-        return replace(draft, refusal="; ".join(refused[0].reasons))
-    protected = tuple(targets) if options.protect else ()
-    first = protections(vms) if options.protect else ()
-    first = (*first, *options.in_place.list_commands(cluster))
-    rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
-    expected = expect_protection(context, targets, permanent=options.protect)
-    alone = {*rebooted, *tied, *options.waiting}
-    sent = tuple(
-        command
-        for keep, names in groupby(targets, options.keeps)
-        for command in move_commands(
-            expected, {vm: targets[vm] for vm in names}, alone=alone, keep=keep
-        )
-    )
+    for verdict in verdicts:
+        if verdict.kind is VerdictKind.REFUSED:
+            return replace(draft, refusal="; ".join(verdict.reasons))
+    return _add_commands(draft, vms, targets, tied)
+
+
+def _draft_table(blank: MoveProposal, targets: Mapping[str, str]) -> VmTable:
+    """Adapt the blank proposal's table to these targets."""
+    # A row that says that a VM stays is outdated once the operator has given the VM a target.
+    rows = tuple(row for row in blank.table.rows if row.target or row.vm not in targets)
+    freed_nodes = {node for vm, node in targets.items() if vm in blank.plan.waiting}
+    given_room = frozenset(vm for vm, node in targets.items() if node in freed_nodes)
+    return replace(blank.table, rows=rows, given_room=given_room)
+
+
+def _add_commands(
+    draft: MoveProposal, vms: Sequence[VM], targets: Mapping[str, str], tied: Collection[str]
+) -> MoveProposal:
+    """Add the commands of the moves to a draft, and the warnings about their constraints."""
+    cluster, options = draft.context.backend.cluster, draft.plan
+    protected: tuple[str, ...] = ()
+    preparations: list[Command] = []
+    if options.protect:
+        protected = tuple(targets)
+        preparations += protections(vms)
+    preparations += options.in_place.list_commands(cluster)
+    moves = _list_move_commands(draft, targets, tied)
+
+    warnings: list[str] = []
+    for verdict in draft.migrations.verdicts:
+        warnings += how_to_keep(verdict)
+    for vm in vms:
+        warnings += describe(vm, targets[vm.id], keep=options.keeps(vm.id))
+    briefing = draft.briefing.plus(effects=options.in_place.describe(cluster), warnings=warnings)
+    commands = (*preparations, *moves)
     return replace(
         draft,
-        work=replace(
-            draft.work,
-            commands=(*first, *sent),
-            audited=PlannedMoves(targets, sent),
-        ),
+        work=replace(draft.work, commands=commands, audited=PlannedMoves(targets, moves)),
         migrations=replace(draft.migrations, protected=protected),
-        briefing=replace(
-            draft.briefing,
-            effects=(*draft.briefing.effects, *options.in_place.describe(cluster)),
-            warnings=(
-                *(text for verdict in verdicts for text in how_to_keep(verdict)),
-                *(
-                    text
-                    for vm in vms
-                    for text in describe(vm, targets[vm.id], keep=options.keeps(vm.id))
-                ),
-            ),
-            steps=tuple(command.purpose for command in first),
-        ),
+        briefing=replace(briefing, steps=tuple(command.purpose for command in preparations)),
     )
+
+
+def _list_move_commands(
+    draft: MoveProposal, targets: Mapping[str, str], tied: Collection[str]
+) -> tuple[Command, ...]:
+    """Return the commands that move the VMs, in the batches in which the queue will send them."""
+    options = draft.plan
+    cluster = expect_protection(draft.context, targets, permanent=options.protect)
+    rebooted = [vm for verdict in draft.migrations.verdicts for vm in verdict.reboots]
+    alone = {*rebooted, *tied, *options.waiting}
+    commands: list[Command] = []
+    for keep, vms in groupby(targets, options.keeps):
+        commands += move_commands(cluster, {vm: targets[vm] for vm in vms}, alone=alone, keep=keep)
+    return tuple(commands)
 
 
 def plan_of(proposal: MoveProposal) -> Plan:
-    """Of a move to one node."""
+    """Convert the proposal of a move to one node into the `Plan` that the command line prints."""
     [verdict] = proposal.migrations.verdicts
     plan = make_plan(proposal.context.backend.cluster, verdict, keep=proposal.plan.keep)
     timeouts = (
@@ -262,25 +300,23 @@ def plan_of(proposal: MoveProposal) -> Plan:
 
 
 def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
-    """What a queue needs of a confirmed proposal."""
+    """Return the moves of a confirmed proposal, for a queue."""
     options = proposal.plan
-    verdicts = (
-        replace(each, kind=VerdictKind.NO_ROOM)
-        if each.node in proposal.stakes.overfilled and each.kind.rank < VerdictKind.NO_ROOM.rank
-        else each
-        for each in proposal.migrations.verdicts
-    )
-    return tuple(
-        replace(
-            move,
-            keep=options.keeps(move.vm),
-            permanent=options.keeps(move.vm),
-            undoes=options.undoes,
-            waits_for_room=move.vm in options.waiting,
-        )
-        for verdict in verdicts
-        for move in confirmed(verdict)
-    )
+    moves = []
+    for verdict in proposal.migrations.verdicts:
+        is_overfilled = verdict.node in proposal.stakes.overfilled
+        if is_overfilled and verdict.kind.rank < VerdictKind.NO_ROOM.rank:
+            # The operator has accepted that, so the queue must not refuse it as a worse verdict.
+            verdict = replace(verdict, kind=VerdictKind.NO_ROOM)
+        for move in confirmed(verdict):
+            keep = options.keeps(move.vm)
+            waits = move.vm in options.waiting
+            moves.append(
+                replace(
+                    move, keep=keep, permanent=keep, undoes=options.undoes, waits_for_room=waits
+                )
+            )
+    return tuple(moves)
 
 
 def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[str]:
@@ -291,7 +327,9 @@ def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[s
                 yield f"{standing_text(vm)}, not on {verdict.node}"
 
 
-async def _run(proposal: MoveProposal, run: Run) -> None:
+async def _run_moves(proposal: MoveProposal, run: Run) -> None:
+    """Run the confirmed moves in a queue. A VM that it skips is an error, unless the moves are
+    optional."""
     context = replace(
         proposal.context, report=proposal.context.report or proposal.work.facts.report
     )
