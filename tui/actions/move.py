@@ -85,8 +85,8 @@ class MoveAction:
         self._verdicts: Mapping[str, Verdict] = {}
         """The scheduler's verdicts for the dragged VMs, by node."""
         self._dragged: tuple[str, ...] = ()
-        self._asked: object = None
-        """What the verdicts belong to; `None` while they are being asked for."""
+        self._judged_state: object = None
+        """The state that the verdicts were made for; `None` while they are being asked for."""
         self._target: str | None = None
         self._measuring = asyncio.Lock()
         """QEMU measures a guest's dirty rate once at a time."""
@@ -106,18 +106,21 @@ class MoveAction:
         """Ask the scheduler for verdicts, and examine the cluster again if the doctor's report is
         old."""
         self._dragged, self._verdicts = vms, {}
-        self._ask()
+        self._request_verdicts()
         self._doctor.examine_when_old()
 
-    def _ask(self) -> None:
-        self._asked = None
+    def _request_verdicts(self) -> None:
+        """Start asking for the verdicts on the dragged VMs, in place of any earlier request."""
+        self._judged_state = None
         run = partial(self._preview, self._dragged)
         self._runner.ui.run_in_background(_GROUP, run, exclusive=True)
 
     def follow(self, cluster: Cluster) -> None:
         """Ask again if something has changed since the verdicts came: libvirt may answer again."""
-        if self._dragged and self._asked is not None and self._asked != deciding_state(cluster):
-            self._ask()
+        if not self._dragged or self._judged_state is None:
+            return
+        if self._judged_state != deciding_state(cluster):
+            self._request_verdicts()
 
     def put_back(self) -> None:
         """Stop asking for verdicts."""
@@ -132,12 +135,13 @@ class MoveAction:
             self._runner.ui.run_in_background("estimate", partial(self._estimate, verdict))
 
     async def _estimate(self, verdict: Verdict) -> None:
-        """It is never cancelled: the plan waits for its sample, and uses it."""
+        """Show how long the migrations to a node would take, once the card rests on it. This is
+        never cancelled: the plan waits for its sample, and uses it."""
         await asyncio.sleep(_REST_S)
         runner, node = self._runner, verdict.node
         async with self._measuring:
             if self._verdicts.get(self._target or "") != verdict:
-                return
+                return  # The card has moved on meanwhile.
             dragged = self._dragged
             vms = filter(None, map(runner.backend.cluster.vm, dragged))
             trips = [(vm, node) for vm in vms if vm.node not in (None, node)]
@@ -149,10 +153,11 @@ class MoveAction:
                     self._board.show_estimates(node, found)
 
     async def _preview(self, vms: tuple[str, ...]) -> None:
+        """Ask for the verdict on each node, the visible ones first, and show them as they come."""
         state = deciding_state(self._runner.backend.cluster)
-        names = {node.name: None for node in self._runner.backend.cluster.nodes}
-        first = [name for name in self._board.visible_nodes() if name in names]
-        nodes = list(dict.fromkeys([*first, *names]))
+        all_nodes = [node.name for node in self._runner.backend.cluster.nodes]
+        visible = [name for name in self._board.visible_nodes() if name in all_nodes]
+        nodes = list(dict.fromkeys([*visible, *all_nodes]))
         verdicts: dict[str, Verdict] = {}
         try:
             async with aclosing(_preview_drops(self._runner.backend, vms, nodes)) as coming:
@@ -165,7 +170,7 @@ class MoveAction:
                     self._health_monitor.take_verdicts(vms, self._verdicts)
         except VmferryError as error:
             self._runner.show_failure("no verdicts", error)
-        self._asked = state
+        self._judged_state = state
 
     def show_verdicts(self) -> None:
         """Show the verdicts for the dragged VMs, adjusted by the doctor's findings."""
@@ -179,38 +184,46 @@ class MoveAction:
     def dropped(self, vms: tuple[str, ...], node: str) -> None:
         """Propose the move. VMs that would return keep their constraints by default."""
         self.put_back()
-        move = partial(self._move, vms)
+        move = partial(self._enqueue, vms)
         vms = _list_arriving(self._runner.backend.cluster, vms, node)
         choices = Choices()
         editor = PlanEditor(self._runner, self._doctor.examine)
         returning: set[str] = set()
 
-        async def make(variant: int) -> Confirmation:
+        async def propose() -> MoveProposal:
             options = MoveOptions(
                 protect="protect" in choices, keep="keep" in choices, only=frozenset(returning)
             )
             async with self._measuring:
-                proposal = await propose_move(editor.context, vms, node, options)
+                return await propose_move(editor.context, vms, node, options)
+
+        async def make(_variant: int) -> Confirmation:
+            proposal = await propose()
             if not returning:
-                returning.update(
-                    vm for each in proposal.migrations.verdicts for vm in each.returning
-                )
+                for verdict in proposal.migrations.verdicts:
+                    returning.update(verdict.returning)
                 if returning:
+                    # This happens only once, so that the operator can untick it again.
                     choices.tick("keep")
-                    return await make(variant)
-            elif options.keep:
-                text = (
-                    f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
-                    f"constraint is kept. To remove it later, press {own_key('c')} on the card."
-                )
-                proposal = proposal.with_leading_warnings(text)
-            return editor.dialog(proposal, move, _switches(proposal, choices))
+                    proposal = await propose()
+            if returning and proposal.plan.keep:
+                proposal = proposal.with_leading_warnings(_explain_kept_constraints(returning))
+            return editor.dialog(proposal, move, _list_switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
-    def _move(self, dropped: Iterable[str], proposal: MoveProposal) -> None:
+    def _enqueue(self, dropped: Iterable[str], proposal: MoveProposal) -> None:
+        """Queue the confirmed moves, and unmark the dropped VMs that were not left out."""
         self._board.unmark(vm for vm in dropped if vm not in proposal.context.edits.left_out)
         self._queue.enqueue(proposal)
+
+
+def _explain_kept_constraints(returning: Iterable[str]) -> str:
+    """Say why the constraints of these VMs are kept, and how to remove them."""
+    return (
+        f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
+        f"constraint is kept. To remove it later, press {own_key('c')} on the card."
+    )
 
 
 def _list_arriving(cluster: Cluster, vms: tuple[str, ...], node: str) -> tuple[str, ...]:
@@ -241,9 +254,9 @@ def protection_switch(
         yield choices.switch("protect", "b", "set on-fail=block first, and keep it")
 
 
-def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
-    """Keeping the constraint is offered only if a VM would return without it, or if it replaces one
-    that was set on purpose."""
+def _list_switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
+    """Yield the checkboxes of a move. Keeping the constraint is offered only if a VM would return
+    without it, or if it replaces one that was set on purpose."""
     if proposal.refusal is not None:
         return
     cluster, verdicts = proposal.context.backend.cluster, proposal.migrations.verdicts
@@ -252,6 +265,7 @@ def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
     is_protected = {vm.id for vm in live} <= {*proposal.migrations.safeguards.protected}
     yield from protection_switch(choices, live, is_protected=is_protected)
     replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm, verdict in trips)
-    if "keep" in choices or any(each.returns_to for each in verdicts) or replaces:
+    would_return = any(verdict.returns_to for verdict in verdicts)
+    if "keep" in choices or would_return or replaces:
         where = verdicts[0].node if len(verdicts) == 1 else "the targets"
         yield choices.switch("keep", "k", f"keep the constraint: prefer {where}")

@@ -37,7 +37,7 @@ from widgets.base.content import styled
 
 
 class PlanEditor:
-    """One for each dialog. `on_fixed` is called when a VM has been fixed."""
+    """Keeps the edits of one dialog. `on_fixed` is called when a VM has been fixed."""
 
     def __init__(self, runner: ActionRunner, on_fixed: Then = lambda: None) -> None:
         self._runner = runner
@@ -77,12 +77,13 @@ class PlanEditor:
             ask = partial(self._ask_target, proposal, vms[0]) if len(vms) == 1 else None
             yield RowAction("t", "Target", ask)
         if proposal.table.fixable and not self._runner.read_only:
-            vm = next(
-                (each for each in vms if each in proposal.table.fixable), proposal.table.fixable[0]
-            )
+            selected = [vm for vm in vms if vm in proposal.table.fixable]
+            vm = selected[0] if selected else proposal.table.fixable[0]
             yield RowAction("f", f"Fix {vm}", partial(self._fix, vm))
 
     def _leave_out(self, vms: Sequence[str], is_out: bool, replan: Replan) -> None:
+        """Leave these VMs out or include them again, forget their chosen targets, and plan
+        again."""
         before = self._edits.left_out
         self._edits = PlanEdits(
             before.union(vms) if is_out else before.difference(vms),
@@ -91,6 +92,8 @@ class PlanEditor:
         replan(None)
 
     def _ask_target(self, proposal: AnyProposal, vm: str, replan: Replan) -> None:
+        """Let the operator choose another target for a VM, and plan again."""
+
         def choose(node: str | None) -> None:
             targets = {**self._edits.targets, vm: node}
             chosen = {name: target for name, target in targets.items() if target}
@@ -101,6 +104,8 @@ class PlanEditor:
         self._runner.ui.open(TargetDialog(f"Target of {vm}", options, choose))
 
     def _fix(self, vm: str, replan: Replan) -> None:
+        """Propose to make a VM able to migrate live. Plan again once that is done."""
+
         async def make(_variant: int) -> Confirmation:
             # A fix would take the temporary settings of that action for those of the VM.
             if running := [each for each in self._runner.under_way if vm in each.vms]:

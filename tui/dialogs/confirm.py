@@ -143,7 +143,9 @@ class ConfirmDialog(Modal[Then]):
         self._read_only = read_only
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
+        """The answer that was confirmed, while its plan is checked against a changed cluster."""
         self._wait: Wait | None = None
+        """What has to end before the next plan is made, such as a fix."""
         self._variant = 0
         self._requests = 0
         """How often the operator has asked for another plan."""
@@ -151,6 +153,7 @@ class ConfirmDialog(Modal[Then]):
         self._is_outdated = False
         """Whether another variant was chosen, and is not shown yet."""
         self._answered: tuple[Line, ...] = ()
+        """The lines of the answer that is on the screen."""
         self._table_state = TableState()
 
     def compose(self) -> ComposeResult:
@@ -198,6 +201,7 @@ class ConfirmDialog(Modal[Then]):
 
     @work(group="proposal", exclusive=True, exit_on_error=False)
     async def _make(self) -> None:
+        """Make the proposal in the background, and post it or its error."""
         try:
             if self._wait is not None:
                 await self._wait()
@@ -212,18 +216,22 @@ class ConfirmDialog(Modal[Then]):
 
     @on(Made)
     async def _made(self, event: Made) -> None:
+        """Show a new proposal. If an equal one has just been confirmed, close the dialog
+        instead."""
         before, self._proposal = self._proposal, event.proposal
         pending, self._pending = self._pending, None
         if pending is not None and before == event.proposal:
-            enter, typed = event.proposal.enter, event.proposal.typed
-            self.dismiss(next(each for each in (enter, typed) if each and each == pending).then)
+            # The plan is still the one that was confirmed. Run its new copy, for the current CIB.
+            answers = (event.proposal.enter, event.proposal.typed)
+            confirmed = next(answer for answer in answers if answer and answer == pending)
+            self.dismiss(confirmed.then)
             return
         self.set_class(event.proposal.bad, "-bad")
         lines = list(event.proposal.lines)
         if pending is not None:
             lines[:0] = _what_changed(before, event.proposal)
-        can = event.proposal.enter is not None or event.proposal.typed is not None
-        if self._read_only and can:
+        has_answer = event.proposal.enter is not None or event.proposal.typed is not None
+        if self._read_only and has_answer:
             lines[:0] = [plain(_READ_ONLY, Tone.WARN), plain("")]
         await self._fill(lines)
         await self._offer(event.proposal)
@@ -232,12 +240,14 @@ class ConfirmDialog(Modal[Then]):
 
     @on(Failed)
     async def _failed(self, event: Failed) -> None:
+        """Show why no proposal could be made."""
         self._proposal, self._is_outdated = None, False
         self.add_class("-bad")
         await self._fill([Line(error_content(event.error))])
         await self._offer(Confirmation(()))
 
     async def _fill(self, lines: list[Line]) -> None:
+        """Replace all of the dialog's text with these lines."""
         self._answered = ()
         await self.query_one("#answered").remove_children()
         await self._refill(self.query_one("#lines"), lines)
@@ -256,34 +266,43 @@ class ConfirmDialog(Modal[Then]):
 
     async def _offer(self, proposal: Confirmation) -> None:
         """Show the buttons and the input line that this proposal needs."""
-        can = not self._read_only
-        typed, enter = can and proposal.typed is not None, can and proposal.enter is not None
-        word, confirm = self.query_one("#word", Input), self.query_one(_ConfirmButton)
+        is_writable = not self._read_only
+        takes_word = is_writable and proposal.typed is not None
+        takes_enter = is_writable and proposal.enter is not None
+        can_confirm = takes_word or takes_enter
+        confirm = self.query_one(_ConfirmButton)
         confirm.drawn_at = None
+        confirm.display = can_confirm
+        self._reset_input_line(proposal, is_shown=takes_word)
         option = self.query_one("#option", Button)
-        hint = self.query_one("#hint", Static)
-        hint.display = word.display = self.query_one("#field").display = typed
-        confirm.display = typed or enter
-        word.value = ""
-        word.styles.width = max(map(len, proposal.words), default=0) + _SPARE_CELLS
-        words = Content(" or ").join(styled(each, Tone.BAD) for each in proposal.words)
-        hint.update(Content.assemble("Type ", words, styled(f" to {proposal.purpose}")))
-        option.display = proposal.option is not None and can
+        option.display = is_writable and proposal.option is not None
         option.label = styled(f"{self._key_label('o')} {proposal.option or ''}")
         option.refresh(layout=True)
         self.query_one("#details", Button).label = f"{self._key_label('d')} Details"
         self.query_one("#details").refresh(layout=True)
         await self._show_switches()
-        self.query_one("#cancel", Button).label = "Cancel" if typed or enter else "Close"
+        self.query_one("#cancel", Button).label = "Cancel" if can_confirm else "Close"
         await self._show_answer()
-        confirm.drawn_at = None
+        confirm.drawn_at = None  # It may have been drawn meanwhile, before the plan was complete.
         confirm.refresh()
         if isinstance(self.focused, _Checkbox) and not self.focused.mouse_hover:
-            return
+            return  # The operator is going through the checkboxes by keyboard.
         if not self._is_on_row():
             self._focus_answer()
 
+    def _reset_input_line(self, proposal: Confirmation, *, is_shown: bool) -> None:
+        """Empty the input line, and say above it which word to type."""
+        hint, word = self.query_one("#hint", Static), self.query_one("#word", Input)
+        for part in (hint, word, self.query_one("#field")):
+            part.display = is_shown
+        word.value = ""
+        word.styles.width = max(map(len, proposal.words), default=0) + _SPARE_CELLS
+        words = Content(" or ").join(styled(each, Tone.BAD) for each in proposal.words)
+        hint.update(Content.assemble("Type ", words, styled(f" to {proposal.purpose}")))
+
     def _focus_answer(self) -> None:
+        """Focus the button if Enter confirms, the input line if a word does, and otherwise
+        Cancel."""
         proposal = None if self._read_only else self._proposal
         if proposal is not None and proposal.enter is not None:
             self.query_one("#confirm").focus()
@@ -303,10 +322,12 @@ class ConfirmDialog(Modal[Then]):
             self._show_edits()
 
     def _key_label(self, key: str) -> str:
-        """While a word is typed, a plain letter is part of it."""
+        """Return a key as it has to be pressed: with Ctrl, if a plain letter would go into the
+        input line."""
         return f"^{key}" if key.isalpha() and self.query_one("#word").display else key
 
     async def _show_switches(self) -> None:
+        """Show a checkbox for each switch, except those that have a row in the table of nodes."""
         place, switches = self.query_one("#switches"), self._switches()
         shown = [each.node is None for each in switches]
         place.display = any(shown)
@@ -336,25 +357,32 @@ class ConfirmDialog(Modal[Then]):
         """Show the label and the lines of the answer that Enter would confirm now."""
         confirm, answer = self.query_one("#confirm", Button), self._answer()
         confirm.disabled = answer is None
-        proposal = self._proposal
-        offered = (proposal.typed or proposal.enter) if proposal is not None else None
-        typed = self.query_one("#word", Input).value.strip()
-        if proposal is not None and not any(word.startswith(typed) for word in proposal.words):
-            offered = proposal.enter or offered  # a stray key does not show another plan
-        shown = answer or offered
+        shown = answer or self._choose_answer_to_preview()
         if shown is not None:
             confirm.label = shown.label
             confirm.refresh(layout=True)
         lines = shown.lines if shown is not None else ()
         details = shown.details if shown is not None else ()
         self.query_one("#details").display = bool(details)
-        lines += details if self._shows_details else ()
+        if self._shows_details:
+            lines += details
         if lines != self._answered:
             self._answered = lines
             await self._refill(self.query_one("#answered"), lines)
         self._show_edits()
 
+    def _choose_answer_to_preview(self) -> Answer | None:
+        """Return the answer to show while Enter would confirm none."""
+        proposal = self._proposal
+        if proposal is None:
+            return None
+        typed = self.query_one("#word", Input).value.strip()
+        if any(word.startswith(typed) for word in proposal.words):
+            return proposal.typed or proposal.enter
+        return proposal.enter or proposal.typed  # A stray key does not show another plan.
+
     def _row_actions(self) -> dict[str, RowAction]:
+        """Return the edits that suit the table's selection, by key."""
         proposal, table = self._proposal, self.query_one_optional(PlanTable)
         if proposal is None or proposal.row_actions is None:
             return {}
@@ -416,17 +444,22 @@ class ConfirmDialog(Modal[Then]):
         if key.key == "ctrl+d":
             self.call_later(self.action_details)
             return True
-        confirm = self.query_one_optional(_ConfirmButton)
-        if key.key != "enter" or confirm is None:
-            return False
-        is_new = isinstance(self.focused, _ConfirmButton | _Checkbox) and (
-            confirm.drawn_at is None or key.time < confirm.drawn_at
-        )
-        if is_early := is_new or (self.focused is None and self._proposal is None):
+        if key.key == "enter" and self._is_too_early(key):
             self.query_one("#early").display = True
-        return is_early
+            return True
+        return False
+
+    def _is_too_early(self, enter: Key) -> bool:
+        """Return whether Enter was pressed before the operator could see what it would confirm."""
+        confirm = self.query_one_optional(_ConfirmButton)
+        if confirm is None:
+            return False
+        if isinstance(self.focused, _ConfirmButton | _Checkbox):
+            return confirm.drawn_at is None or enter.time < confirm.drawn_at
+        return self.focused is None and self._proposal is None
 
     def _take_table_key(self, key: str) -> bool:
+        """Handle a key that edits or folds the table. Return whether it was one."""
         for letter in self._row_actions():
             if key in (f"ctrl+{letter}", self._key_label(letter)):
                 self._edit(letter)
@@ -438,6 +471,8 @@ class ConfirmDialog(Modal[Then]):
         return table is not None and self._is_on_row() and self._take_row_key(table, key)
 
     def _take_row_key(self, table: PlanTable, key: str) -> bool:
+        """Handle Tab, Space or Enter while the cursor is on a row. Return whether the key was
+        used."""
         cursor = self._table_state.cursor
         if key == "tab":
             self._focus_answer()
@@ -466,6 +501,8 @@ class ConfirmDialog(Modal[Then]):
     @on(Input.Submitted, "#word")
     @on(Button.Pressed, "#confirm")
     def _confirm(self) -> None:
+        """Close the dialog with the chosen answer. If the CIB has changed, make the plan again
+        first."""
         proposal, answer = self._proposal, self._answer()
         if proposal is None or self._is_outdated or self._replace_if_obsolete():
             return
@@ -502,6 +539,7 @@ class ConfirmDialog(Modal[Then]):
         self._turn(self._switches()[number])
 
     def _turn(self, switch: Switch) -> None:
+        """Toggle a switch, or ask for its value, and plan again."""
         if switch.ask is not None:
             switch.ask(self._make_another)
             return
@@ -509,6 +547,7 @@ class ConfirmDialog(Modal[Then]):
         self._make_another()
 
     def _make_another(self, wait: Wait | None = None) -> None:
+        """Plan again after an edit. Nothing can be confirmed until the new plan is shown."""
         self._wait = wait or self._wait
         self._is_outdated, self._pending = True, None
         self._requests += 1
@@ -522,15 +561,17 @@ def _describe_key(key: str, label: str) -> Content:
 
 
 def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Line]:
+    """Yield the warning that the plan has changed, and its first differences."""
     yield Line(Content.styled(_CHANGED, "bold $warning"))
-    old, new = _texts(before or now), _texts(now)
+    old, new = _list_comparable_texts(before or now), _list_comparable_texts(now)
     changes = [f"new: {text}" for text in new if text not in old]
     changes += [f"no longer: {text}" for text in old if text not in new]
     yield from (point(text, Tone.WARN) for text in changes[:_MOST_CHANGES])
     yield plain("")
 
 
-def _texts(proposal: Confirmation) -> list[str]:
+def _list_comparable_texts(proposal: Confirmation) -> list[str]:
+    """Return the lines of a plan as plain text, without the figures that differ each time."""
     answer = proposal.typed or proposal.enter
     lines = (*proposal.lines, *(answer.lines if answer is not None else ()))
     return [

@@ -27,6 +27,7 @@ from backends.operations.planning.proposal import (
     P,
     Proposal,
     Remark,
+    Stakes,
 )
 from backends.operations.workflows.move.proposal import move_title
 from tui.dialogs.content import (
@@ -60,7 +61,8 @@ _MARKS = {
 def proposal_dialog(
     proposal: Proposal[P], start: Callable[[Proposal[P]], object], switches: Iterable[Switch] = ()
 ) -> Confirmation:
-    """`start` is given the proposal or its fallback, whichever is confirmed."""
+    """Return the content of the dialog. `start` is given the proposal or its fallback, whichever is
+    confirmed."""
     dialog = Confirmation((), switches=tuple(switches), version=proposal.work.version)
     fallback = proposal.fallback
     if proposal.refusal is not None:
@@ -69,81 +71,77 @@ def proposal_dialog(
         overview = proposal.table.overview or Overview()
         reasons = refused(
             proposal.refusal,
-            *_table(overview),
-            *_points(proposal.briefing.effects, Level.CAUTION),
+            *_render_table(overview),
+            *_render_remarks(proposal.briefing.effects, Level.CAUTION),
         )
         return replace(dialog, lines=reasons.lines, bad=True)
-    answer = _answer(proposal, start)
-    if not _takes_word(proposal):
+    answer = _make_answer(proposal, start)
+    if not _takes_word(proposal.stakes):
         fails = any(verdict.expected_failures for verdict in proposal.migrations.verdicts)
         return replace(dialog, enter=answer, bad=fails)
-    words, purpose = _choose_words(proposal)
-    if fallback is not None and fallback.work.commands and not _takes_word(fallback):
-        dialog = replace(dialog, enter=_answer(fallback, start))
+    words, purpose = _choose_words(proposal.stakes)
+    if fallback is not None and fallback.work.commands and not _takes_word(fallback.stakes):
+        dialog = replace(dialog, enter=_make_answer(fallback, start))
     return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)
 
 
-def _choose_words(proposal: AnyProposal) -> tuple[tuple[str, ...], str]:
+def _choose_words(stakes: Stakes) -> tuple[tuple[str, ...], str]:
     """Return what may be typed, and what for. Each further consent adds a word."""
-    further = {}
-    if proposal.stakes.overfilled:
-        further[OVERFILL] = f"overfill {some_of(proposal.stakes.overfilled)}"
-    if proposal.stakes.losses:
-        further[LOSE] = "accept the loss of state"
-    if proposal.stakes.needs_unchecked:
-        further[UNCHECKED] = "go on without these checks"
-    if not further:
-        return proposal.stakes.words, proposal.stakes.purpose
-    purposes = (
-        {proposal.stakes.words[-1]: proposal.stakes.purpose, **further}
-        if proposal.stakes.purpose
-        else further
-    )
-    return (" ".join(purposes),), all_of(purposes.values())
+    purposes = {}
+    if stakes.overfilled:
+        purposes[OVERFILL] = f"overfill {some_of(stakes.overfilled)}"
+    if stakes.losses:
+        purposes[LOSE] = "accept the loss of state"
+    if stakes.needs_unchecked:
+        purposes[UNCHECKED] = "go on without these checks"
+    if not purposes:
+        return stakes.words, stakes.purpose
+    if stakes.purpose:
+        purposes = {stakes.words[-1]: stakes.purpose, **purposes}
+    phrase = " ".join(purposes)
+    return (phrase,), all_of(purposes.values())
 
 
-def _takes_word(proposal: AnyProposal) -> bool:
-    return (
-        bool(proposal.stakes.purpose or proposal.stakes.losses or proposal.stakes.overfilled)
-        or proposal.stakes.needs_unchecked
-    )
+def _takes_word(stakes: Stakes) -> bool:
+    """Return whether a word has to be typed, because Enter is not consent enough."""
+    return bool(stakes.purpose or stakes.losses or stakes.overfilled or stakes.needs_unchecked)
 
 
-def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
-    lines, details = tuple(_summary(proposal)), tuple(_details(proposal))
+def _make_answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
+    """Return the dialog's answer that shows this proposal, and starts it."""
+    lines, details = tuple(_render_summary(proposal)), tuple(_render_details(proposal))
     return Answer(proposal.label, partial(start, proposal), lines, details, proposal.stakes.stopped)
 
 
-def _summary(proposal: AnyProposal) -> Iterator[Line]:
-    yield from (
-        _of_many(proposal, proposal.table.overview)
-        if proposal.table.overview
-        else _of_one(proposal)
-    )
-    yield from (
-        Figure(styled(text), styled("·", Tone.MUTED)) for text in proposal.briefing.forecast
-    )
-    yield from map(warning, proposal.briefing.warnings)
-    yield from (point(text, Tone.OK, "✔") for text in proposal.briefing.improvements)
-    yield from map(command_line, proposal.briefing.main_commands)
+def _render_summary(proposal: AnyProposal) -> Iterator[Line]:
+    """Yield the lines that are shown without the details."""
+    briefing, overview = proposal.briefing, proposal.table.overview
+    if overview is None:
+        yield from _render_without_table(proposal)
+    else:
+        yield from _render_with_table(proposal, overview)
+    yield from (Figure(styled(text), styled("·", Tone.MUTED)) for text in briefing.forecast)
+    yield from map(warning, briefing.warnings)
+    yield from (point(text, Tone.OK, "✔") for text in briefing.improvements)
+    yield from map(command_line, briefing.main_commands)
 
 
-def _of_one(proposal: AnyProposal) -> Iterator[Line]:
-    yield from _losses(proposal)
-    for verdict in proposal.migrations.verdicts:
-        yield from _verdict(
-            verdict,
-            in_title=len(proposal.migrations.verdicts) == 1
-            and proposal.title == move_title(verdict.vms, verdict.node),
-        )
-    yield from _unchecked(proposal)
-    yield from _points(proposal.briefing.effects, *Level)
+def _render_without_table(proposal: AnyProposal) -> Iterator[Line]:
+    """Yield the losses, verdicts and effects of a plan that has no overview."""
+    yield from _render_losses(proposal)
+    verdicts = proposal.migrations.verdicts
+    for verdict in verdicts:
+        in_title = len(verdicts) == 1 and proposal.title == move_title(verdict.vms, verdict.node)
+        yield from _render_verdict(verdict, in_title=in_title)
+    yield from _render_unchecked(proposal)
+    yield from _render_remarks(proposal.briefing.effects, *Level)
 
 
-def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
-    """Yield the harm first. Nothing above the table grows with the number of VMs."""
+def _render_with_table(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
+    """Yield a plan with its overview, the harm first. Nothing above the table grows with the number
+    of VMs."""
     headline, effects = proposal.briefing.effects[:1], proposal.briefing.effects[1:]
-    yield from _points(headline, *Level)
+    yield from _render_remarks(headline, *Level)
     if short := describe_shortages(overview.memory):
         yield Figure(styled(short, Tone.BAD), styled("✖", Tone.BAD))
     if losing := [*dict.fromkeys(each.guest for each in proposal.stakes.losses)]:
@@ -151,22 +149,24 @@ def _of_many(proposal: AnyProposal, overview: Overview) -> Iterator[Line]:
     if len(overview.nodes) > _NODES_IN_SIGHT:
         for group in group_rows([row for row in overview.rows if row.fate.stops_guest]):
             yield point(f"{group.heading}: {some_of(group.vms)}", *_MARKS[Level.HARM])
-    yield from _table(overview)
-    yield from _losses(proposal)
-    yield from _points(effects, Level.HARM)
-    yield from _unchecked(proposal)
-    yield from _memory(overview)
-    yield from _points(effects, Level.CAUTION, Level.GOOD, Level.PLAIN)
+    yield from _render_table(overview)
+    yield from _render_losses(proposal)
+    yield from _render_remarks(effects, Level.HARM)
+    yield from _render_unchecked(proposal)
+    yield from _render_memory(overview)
+    yield from _render_remarks(effects, Level.CAUTION, Level.GOOD, Level.PLAIN)
 
 
-def _table(overview: Overview) -> Iterator[Line]:
+def _render_table(overview: Overview) -> Iterator[Line]:
+    """Yield the overview's table, unless it is empty. Its text serves to compare two plans."""
     if overview.rows or overview.nodes:
         turns = (f"{each.node} {each.text or 'is emptied'}" for each in overview.nodes)
         text = "\n".join((*sorted(map(describe_row, overview.rows)), *turns))
         yield Table(Content(text), overview=overview)
 
 
-def _memory(overview: Overview) -> Iterator[Line]:
+def _render_memory(overview: Overview) -> Iterator[Line]:
+    """Yield the nodes' memory as one figure, if the overview shows it."""
     lines = (
         Content("").join(styled(text, _tone_of(each)) for text, each in cells).rstrip()
         for cells in tabulate_memory(overview.memory)
@@ -177,24 +177,32 @@ def _memory(overview: Overview) -> Iterator[Line]:
 
 
 def _tone_of(memory: Memory) -> Tone:
+    """Return the colour for a node's memory: overfilled, tight or unknown, or ample."""
+    if memory.shortage:
+        return Tone.BAD
     left = memory.free_after
     is_tight = left is None or left < (1 - FULL) * (memory.total or 0)
-    return Tone.BAD if memory.shortage else Tone.WARN if is_tight else Tone.TEXT
+    return Tone.WARN if is_tight else Tone.TEXT
 
 
-def _losses(proposal: AnyProposal) -> Iterator[Line]:
+def _render_losses(proposal: AnyProposal) -> Iterator[Line]:
+    """Return a line for each loss of state."""
     return (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.stakes.losses)
 
 
-def _unchecked(proposal: AnyProposal) -> Iterator[Line]:
+def _render_unchecked(proposal: AnyProposal) -> Iterator[Line]:
+    """Return a line for each check that could not be made."""
     return (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.briefing.not_checked)
 
 
-def _points(remarks: Iterable[Remark], *levels: Level) -> Iterator[Line]:
+def _render_remarks(remarks: Iterable[Remark], *levels: Level) -> Iterator[Line]:
+    """Return a line for each remark that has one of these levels."""
     return (point(e.text, *_MARKS[e.level]) for e in remarks if e.level in levels)
 
 
-def _verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
+def _render_verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
+    """Yield a verdict and its reasons. `in_title`: the dialog's title names the VMs and the target
+    already."""
     glyph, tone, meaning = MEANINGS[verdict.kind]
     if verdict.kind is VerdictKind.REBOOT and not any(map(verdict.restarts, verdict.vms)):
         meaning = "The live migration is expected to fail and stop a guest."
@@ -205,7 +213,8 @@ def _verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
     yield from (point(reason, tone) for reason in verdict.reasons)
 
 
-def _details(proposal: AnyProposal) -> Iterator[Line]:
+def _render_details(proposal: AnyProposal) -> Iterator[Line]:
+    """Yield the steps, the general risks and all commands."""
     if proposal.briefing.steps:
         yield heading("What will happen")
         yield from numbered(proposal.briefing.steps)

@@ -77,16 +77,21 @@ class QueueService:
 
     @property
     def _takes_more(self) -> bool:
-        """Not if the queue's only move is being aborted: that would stop the following ones."""
-        host, over = self._host, self._queue is None or not self._queue.takes_more
-        return not over and host in self._runner.under_way and not self._runner.is_superseded(host)
+        """Whether moves can be added to the running queue."""
+        if self._queue is None or not self._queue.takes_more:
+            return False
+        if self._host not in self._runner.under_way:
+            return False
+        # If its only move is being aborted, that would stop the following ones.
+        return not self._runner.is_superseded(self._host)
 
     def enqueue(self, proposal: MoveProposal) -> None:
-        """Add confirmed moves."""
+        """Add confirmed moves to the running queue, or start a new queue with them."""
         if reason := self.objection():
             self._runner.warn(reason)
             return
-        moves, path = moves_of(proposal), partial(safe_path, proposal, proposal.stakes.full_consent)
+        moves = moves_of(proposal)
+        path = partial(safe_path, proposal, proposal.stakes.full_consent)
         vms = tuple(move.vm for move in moves)
         failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
         action = RunningAction(vms, proposal.doing, failed)

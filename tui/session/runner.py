@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from weakref import WeakSet
 
@@ -74,6 +74,7 @@ class RunningAction(Struct, frozen=True):
 
 
 def running_action(proposal: AnyProposal) -> RunningAction:
+    """Return the entry for a confirmed proposal in the list of running actions."""
     cluster, name = proposal.context.backend.cluster, proposal.name
     own = [name] if cluster.vm(name) or cluster.resource(name) else []
     vms = tuple(dict.fromkeys((*own, *proposal.stakes.stopped)))
@@ -82,7 +83,8 @@ def running_action(proposal: AnyProposal) -> RunningAction:
 
 
 class ActionRunner:
-    """`on_ended` is called when an action has ended, well or not."""
+    """Confirms and runs the actions of a session. `on_ended` is called when one has ended, well or
+    not."""
 
     def __init__(
         self,
@@ -108,8 +110,11 @@ class ActionRunner:
         self._checklists: dict[RunningAction, Checklist] = {}
         self._running: dict[RunningAction, asyncio.Task[bool]] = {}
         self._after_interruption: dict[RunningAction, Then] = {}
+        """What to call once an action that the operator has interrupted has ended."""
         self._superseded: set[RunningAction] = set()
+        """The moves whose VM another action, such as an abort, has taken over."""
         self._joined: dict[RunningAction, list[RunningAction]] = {}
+        """For an action that runs a queue, the later actions whose moves it carries out."""
 
     @property
     def read_only(self) -> bool:
@@ -117,6 +122,7 @@ class ActionRunner:
 
     @property
     def context(self) -> Context:
+        """The context to plan with, including the session's latest findings."""
         return Context(self.backend, self.journal, *self.last_findings(), self.policy)
 
     def refresh(self) -> None:
@@ -212,6 +218,7 @@ class ActionRunner:
     async def _carry_out(
         self, action: RunningAction, workflow: RunWorkflow, then: Then | None
     ) -> None:
+        """Run the action as a task that can be interrupted, then call what was to follow it."""
         # Textual cancels a worker twice when the app ends. The second time would end the recall.
         task = asyncio.create_task(self._run(action, workflow))
         self._tasks.add(task)
@@ -221,13 +228,14 @@ class ActionRunner:
         finally:
             task.cancel()
             self._running.pop(action, None)
-        if (instead := self._after_interruption.pop(action, None)) and task.cancelled():
+        after_interruption = self._after_interruption.pop(action, None)
+        if after_interruption is not None and task.cancelled():
             self.steps.pop(action, None)
             self.under_way.remove(action)
             # This closes its journal entry, which a later run would report as a mishap.
             for entry in find_interrupted(self.backend, self.journal).entries:
                 entry.release()
-            instead()
+            after_interruption()
             self.ui.redraw()
         elif task.result() and then is not None:
             then()
@@ -245,13 +253,14 @@ class ActionRunner:
             await asyncio.wait(running, timeout=RECALLED_WITHIN_S)
 
     async def _run(self, action: RunningAction, workflow: RunWorkflow) -> bool:
-        """Run it to its end; returns whether it has ended well."""
+        """Run the workflow, and show its progress and its end. Return whether it has ended well."""
         result: Progress | None = None
         error: VmferryError | None = None
 
         def report(progress: Progress) -> None:
             nonlocal result
-            if progress.stage is Stage.DONE and (not progress.vm or action.vms == (progress.vm,)):
+            is_about_whole_action = not progress.vm or action.vms == (progress.vm,)
+            if progress.stage is Stage.DONE and is_about_whole_action:
                 result = progress
             self.steps[action] = progress
             if checklist := self._checklists.get(action):
@@ -279,29 +288,56 @@ class ActionRunner:
         joined = self._joined.pop(action, [])
         for each in (action, *joined):
             self.under_way.remove(each)
-        silent = action in self._superseded and not joined
+        is_superseded = action in self._superseded and not joined
         self._superseded -= {action, *joined}
-        summary, is_complete = self._close_checklist(action, has_failed=error is not None)
-        if error is None and result is not None and result.partial:
+        summary, have_all_arrived = self._close_checklist(action, has_failed=error is not None)
+        if error is None:
+            self._show_result(action, joined, result, summary, have_all_arrived=have_all_arrived)
+        elif not is_superseded:  # Otherwise the action that took over reports on the VM.
+            self._show_error(action, joined, error, summary)
+        self.ui.redraw()
+
+    def _show_result(
+        self,
+        action: RunningAction,
+        joined: Sequence[RunningAction],
+        result: Progress | None,
+        summary: str,
+        *,
+        have_all_arrived: bool,
+    ) -> None:
+        """Show the last line of an action that has not failed. `summary`: that of its checklist."""
+        has_overall_result = result is not None and not result.vm
+        if result is not None and result.partial:
             self.ui.notify(result.text, "Partly done", severity="warning")
-        elif error is None and summary and (result is None or result.vm):
-            if is_complete:
+        elif summary and not has_overall_result:
+            if have_all_arrived:
                 self.ui.notify(summary, "Done")
             else:
                 self.ui.notify(summary, "Partly done", severity="warning")
-        elif error is None:
+        elif joined:
             descriptions = "; ".join(each.what for each in (action, *joined))
-            said = f"finished {descriptions}" if joined or result is None else result.text
-            self.ui.notify(said, "Done" if joined else action.ended)
-        elif not silent:
-            vms = tuple(vm for each in (action, *joined) for vm in each.vms)
-            parts = [error_content(error)]
-            if summary:
-                parts.append(styled(summary))
-            parts += self._states(vms)
-            heading = "The queue stopped" if joined else action.failed
-            self.ui.show_error(heading, Content("\n").join(parts))
-        self.ui.redraw()
+            self.ui.notify(f"finished {descriptions}", "Done")
+        elif result is None:
+            self.ui.notify(f"finished {action.what}", action.ended)
+        else:
+            self.ui.notify(result.text, action.ended)
+
+    def _show_error(
+        self,
+        action: RunningAction,
+        joined: Sequence[RunningAction],
+        error: VmferryError,
+        summary: str,
+    ) -> None:
+        """Show why an action has failed, how far it came, and the state of its VMs."""
+        vms = tuple(vm for each in (action, *joined) for vm in each.vms)
+        parts = [error_content(error)]
+        if summary:
+            parts.append(styled(summary))
+        parts += self._describe_states(vms)
+        title = "The queue stopped" if joined else action.failed
+        self.ui.show_error(title, Content("\n").join(parts))
 
     def _close_checklist(self, action: RunningAction, *, has_failed: bool) -> tuple[str, bool]:
         """Return the summary of an action that moves several VMs, and whether all have arrived."""
@@ -329,14 +365,14 @@ class ActionRunner:
         """Whether another action decides about it."""
         return action in self._superseded
 
-    def _states(self, vms: tuple[str, ...]) -> list[Content]:
-        """The state of the VMs in words."""
+    def _describe_states(self, vms: tuple[str, ...]) -> list[Content]:
+        """Return lines with the current state of these VMs. Many VMs are grouped by state."""
         known = [vm for vm in map(self.backend.cluster.vm, vms) if vm is not None]
         lines = [*heading("Current state")] if known else []
         if len(known) > _MOST_STATES:
             return [*lines, *map(styled, _count_states(known))]
         for vm in known:
-            lines.append(styled(_state(vm)))
+            lines.append(styled(_describe_state(vm)))
             lines += [styled(f"  ⚑ {c.id}: {constraint_text(c)}") for c in vm.constraints]
         return lines
 
@@ -373,7 +409,8 @@ class ActionRunner:
         self.ui.notify(text, "Unfinished work of an earlier run", timeout_s=15)
 
     def _finish(self, entries: list[JournalEntry]) -> None:
-        actions = [_left(entry) for entry in entries]
+        """Start finishing these interrupted journal entries in the background."""
+        actions = [_make_resumed_action(entry) for entry in entries]
         self.under_way += actions
         pairs = list(zip(actions, entries, strict=True))
         self.ui.run_in_background(GROUP, partial(self._finish_in_order, pairs))
@@ -384,7 +421,8 @@ class ActionRunner:
             await self._run(action, partial(resume, self.backend, entry))
 
 
-def _left(entry: JournalEntry) -> RunningAction:
+def _make_resumed_action(entry: JournalEntry) -> RunningAction:
+    """Return the running action that stands for an interrupted journal entry."""
     intent, what = entry.intent, describe(entry.intent)
     vms = tuple(part.vm for part in intent.parts)
     return RunningAction(
@@ -392,7 +430,8 @@ def _left(entry: JournalEntry) -> RunningAction:
     )
 
 
-def _state(vm: VM) -> str:
+def _describe_state(vm: VM) -> str:
+    """Say in which state a VM is, and where."""
     where = f" on {in_words_where(vm)}" if vm.nodes or vm.node else ""
     return f"{vm.id} {state_text(vm)}{where}"
 

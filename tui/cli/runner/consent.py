@@ -35,52 +35,55 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
         await _expect(shown, f"{shown.title}? Type {word} to {shown.stakes.purpose}: ", word)
     elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
         raise _refuse(proposal, "not confirmed")
-    overfill, may_overfill = f"overfill {some_of(proposal.stakes.overfilled)}", given.allow_overfill
-    if (
-        shown is not proposal
-        and proposal.refusal is None
-        and (proposal.stakes.purpose or proposal.stakes.overfilled)
-    ):
-        show_proposal(proposal, err=True, details=given.shows_details, verbose=given.verbose)
-        word, purpose = (
-            (word, proposal.stakes.purpose) if proposal.stakes.purpose else (OVERFILL, overfill)
-        )
-        if await ask(f"Type {word} to {purpose}, or Enter to do without: ") == word:
-            shown, may_overfill = proposal, may_overfill or not proposal.stakes.purpose
-    if shown.stakes.overfilled and not may_overfill:
-        await _expect(
-            shown, f"Type {OVERFILL} to overfill {some_of(shown.stakes.overfilled)}: ", OVERFILL
-        )
-    if shown.stakes.losses and not given.allow_state_loss:
+
+    may_overfill = given.allow_overfill
+    is_fallback = shown is not proposal
+    if is_fallback and await _offer_whole_plan(proposal, given, word):
+        shown = proposal
+        if not proposal.stakes.purpose:
+            may_overfill = True  # That is what the operator has just typed.
+    stakes = shown.stakes
+    if stakes.overfilled and not may_overfill:
+        question = f"Type {OVERFILL} to overfill {some_of(stakes.overfilled)}: "
+        await _expect(shown, question, OVERFILL)
+    if stakes.losses and not given.allow_state_loss:
         await _expect(shown, f"Type {LOSE} to accept that {_list_losses(shown)}: ", LOSE)
-    if shown.stakes.needs_unchecked and not given.allow_unchecked:
+    if stakes.needs_unchecked and not given.allow_unchecked:
         await _expect(shown, f"Type {UNCHECKED} to go on without these checks: ", UNCHECKED)
     return shown
 
 
+async def _offer_whole_plan(proposal: AnyProposal, given: ChangeOptions, word: str) -> bool:
+    """Show the whole plan after its fallback was confirmed. Return whether the operator types the
+    word that accepts its harm."""
+    if proposal.refusal is not None:
+        return False
+    if proposal.stakes.purpose:
+        purpose = proposal.stakes.purpose
+    elif proposal.stakes.overfilled:
+        word = OVERFILL
+        purpose = f"overfill {some_of(proposal.stakes.overfilled)}"
+    else:
+        return False
+    show_proposal(proposal, err=True, details=given.shows_details, verbose=given.verbose)
+    return await ask(f"Type {word} to {purpose}, or Enter to do without: ") == word
+
+
 def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
-    """What a plain yes confirms."""
+    """Return what a plain yes confirms: the fallback, unless the options allow the whole plan."""
     is_allowed = given.allow_reboot
     if proposal.stakes.overfilled:
         is_allowed = given.allow_overfill and (given.allow_reboot or not proposal.stakes.stopped)
-    return proposal if is_allowed else proposal.fallback or proposal
+    if is_allowed or proposal.fallback is None:
+        return proposal
+    return proposal.fallback
 
 
 def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
-    """Who types `vmferry restart web1 --yes` has accepted that the guest of web1 is stopped, but
-    not that others are."""
-    busy = [vm for verdict in proposal.migrations.verdicts for vm in verdict.busy]
-    if busy and not given.allow_reboot:
-        why = f"{some_of(busy)} cannot migrate while libvirt runs a backup or another job on it"
-        raise _refuse(proposal, why, "wait for it to end, then try again; ")
-    others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
-    if others and not given.allow_reboot:
-        why = f"--yes does not cover the stop or reboot of {', '.join(others)}"
-        raise _refuse(proposal, why, "add --allow-reboot to accept it; ")
-    failing = [vm for verdict in proposal.migrations.verdicts for vm in verdict.expected_failures]
-    if failing and not given.allow_reboot:
-        why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
-        raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
+    """Raise `Refused` if the proposal needs a consent that `--yes` and the other options do not
+    give."""
+    if not given.allow_reboot:
+        _refuse_risks_to_guests(proposal)
     if proposal.stakes.overfilled and not given.allow_overfill:
         why = f"--yes does not cover overfilling {some_of(proposal.stakes.overfilled)}"
         raise _refuse(proposal, why, "add --allow-overfill to accept it; ")
@@ -96,16 +99,36 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
         raise _refuse(proposal, why, "try again, or add --allow-unchecked; ")
 
 
+def _refuse_risks_to_guests(proposal: AnyProposal) -> None:
+    """Raise `Refused` for what only `--allow-reboot` covers. `vmferry restart web1 --yes` accepts
+    that the guest of web1 is stopped, but not that others are."""
+    busy = [vm for verdict in proposal.migrations.verdicts for vm in verdict.busy]
+    if busy:
+        why = f"{some_of(busy)} cannot migrate while libvirt runs a backup or another job on it"
+        raise _refuse(proposal, why, "wait for it to end, then try again; ")
+    others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
+    if others:
+        why = f"--yes does not cover the stop or reboot of {', '.join(others)}"
+        raise _refuse(proposal, why, "add --allow-reboot to accept it; ")
+    failing = [vm for verdict in proposal.migrations.verdicts for vm in verdict.expected_failures]
+    if failing:
+        why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
+        raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
+
+
 def _list_losses(proposal: AnyProposal) -> str:
+    """Name the losses of state in one sentence."""
     return "; ".join(dict.fromkeys(each.summary for each in proposal.stakes.losses))
 
 
 async def _expect(proposal: AnyProposal, question: str, word: str) -> None:
+    """Ask the question, and raise `Refused` unless the answer is this word."""
     if await ask(question) != word:
         raise _refuse(proposal, "not confirmed")
 
 
 def _refuse(proposal: AnyProposal, why: str, fix: str = "") -> Refused:
+    """Return the error for a missing consent, which says that nothing was changed."""
     return Refused(why, where=proposal.name, fix=f"{fix}nothing was changed")
 
 
