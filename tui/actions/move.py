@@ -19,7 +19,7 @@ from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.text import some_of
 from backends.operations.checks.measurements import estimate_migrations
-from backends.operations.checks.protection import protections
+from backends.operations.checks.on_fail_block import protections
 from backends.operations.states import require_vm
 from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_move
 from tui.action import ActionSpec, Scope

@@ -18,7 +18,7 @@ from backends.model.overview import NodeRow, Overview
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.checks.protection import protections
+from backends.operations.checks.on_fail_block import protections
 from backends.operations.sending.marks import new_mark
 from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.reboot.examination import Examination, find_problems

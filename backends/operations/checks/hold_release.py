@@ -23,8 +23,8 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import is_active
 from backends.operations.checks.feasibility import find_moves, require_live, require_newest_data
+from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.overlooked import why_overlooked
-from backends.operations.checks.protection import needs_block
 from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
 from backends.operations.states import is_calm
 

@@ -33,7 +33,7 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import find_dependents, is_active, plan_hold
 from backends.operations.checks.measurements import Trip, estimate_migrations
-from backends.operations.checks.protection import (
+from backends.operations.checks.on_fail_block import (
     BLOCK,
     needs_block,
     protections,

@@ -23,7 +23,7 @@ from backends.operations.checks.libvirt_down import (
     why_probe_fences,
     why_target_is_fenced,
 )
-from backends.operations.checks.protection import with_on_fail_block
+from backends.operations.checks.on_fail_block import with_on_fail_block
 from backends.operations.planning.harm import add_losses, add_risks, apply_findings, refuse
 from backends.operations.planning.migrations import add_safeguards
 from backends.operations.planning.overview import add_overview, add_refused_rows

@@ -19,7 +19,7 @@ from backends.model.cluster import Cluster
 from backends.model.migration import MigrationPolicy, pause_text
 from backends.model.text import some_of
 from backends.operations.checks.migration_risks import list_exposed
-from backends.operations.checks.protection import with_on_fail_block
+from backends.operations.checks.on_fail_block import with_on_fail_block
 from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.checks.turns import describe_risks
 

@@ -21,7 +21,7 @@ from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import find_dependents
-from backends.operations.checks.protection import needs_block, protections
+from backends.operations.checks.on_fail_block import needs_block, protections
 from backends.operations.checks.safeguards import Safeguard, Safeguards, choose_turns
 from backends.operations.checks.turns import find_companions
 from backends.operations.outcome import Setback, conclude, note_setbacks

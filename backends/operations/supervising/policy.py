@@ -15,7 +15,7 @@ from backends.analysis.moves.outcome import MoveOutcome, is_preferred_on
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase
 from backends.model.replace import replace
-from backends.operations.checks.protection import needs_block
+from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import Claim
 from backends.operations.supervising.rescue.recovery import blocking_migration

@@ -17,7 +17,7 @@ from backends.model.overview import NO_EDITS, PlanEdits
 from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.checks.protection import protections, with_on_fail_block
+from backends.operations.checks.on_fail_block import protections, with_on_fail_block
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.states import require_vm
 from backends.operations.workflows.evacuation.expected_failures import (

@@ -13,7 +13,7 @@ from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.checks.protection import protections
+from backends.operations.checks.on_fail_block import protections
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
 from backends.operations.planning.proposal import (

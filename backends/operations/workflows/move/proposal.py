@@ -21,7 +21,7 @@ from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
-from backends.operations.checks.protection import protections
+from backends.operations.checks.on_fail_block import protections
 from backends.operations.checks.side_effects import add_later_stops
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection

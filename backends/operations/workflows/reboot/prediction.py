@@ -19,7 +19,7 @@ from backends.model.plan import ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.checks.protection import with_on_fail_block
+from backends.operations.checks.on_fail_block import with_on_fail_block
 from backends.operations.checks.safeguards import can_protect
 from backends.operations.sending.marks import new_mark
 from backends.operations.states import require_node
