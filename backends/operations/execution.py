@@ -18,7 +18,7 @@ from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.heartbeat import SignOfLife
 from backends.operations.sending.run import Run
 from backends.operations.supervising.closing import ClosingCheck
-from backends.operations.supervising.journal import protect_permanently, supervise
+from backends.operations.supervising.lifecycle import protect_permanently, supervise
 from backends.operations.supervising.supervisor import start_operation
 from backends.operations.workflows.power.journal import DOING
 

@@ -23,7 +23,7 @@ from backends.model.replace import replace
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.supervising.closing import ClosingCheck
-from backends.operations.supervising.journal import SUPERVISE, supervise_again
+from backends.operations.supervising.lifecycle import SUPERVISE, supervise_again
 from backends.operations.supervising.supervisor import start_operation
 from backends.operations.workflows.adoption.release import RELEASE
 from backends.operations.workflows.adoption.run import ADOPTION

@@ -153,7 +153,7 @@ async def wait_for_pacemaker(
     return False
 
 
-async def settled(backend: Backend, resources: Collection[str]) -> None:
+async def wait_until_settled(backend: Backend, resources: Collection[str]) -> None:
     """Wait until the scheduler is done with these resources. Between a change and its consequences
     no operation is running, so the scheduler is also asked what it would still do.
 

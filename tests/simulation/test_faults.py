@@ -103,8 +103,8 @@ FAULTS = {
     ),
     "the supervision does not wait to take its settings back": (
         {
-            "operations.supervising.journal._wait_for_migrations": _nothing,
-            "operations.supervising.journal._take_back": _take_back_at_once,
+            "operations.supervising.lifecycle._wait_for_migrations": _nothing,
+            "operations.supervising.lifecycle._take_back": _take_back_at_once,
         },
         "migrate-keep hand-overtakes",
         "changed the configuration during the copy",

@@ -28,7 +28,7 @@ from backends.operations.planning.proposal import (
 )
 from backends.operations.progress import Progress, Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import settled
+from backends.operations.states import wait_until_settled
 
 Series = Proposal[tuple[AnyProposal, ...]]
 _MOST_NAMES = 3
@@ -180,7 +180,9 @@ async def _run_series(series: Series, run: Run) -> None:
         adopted = (run.adopted - later) | {record.key for record in part.work.adopted}
         try:
             await part.run(confirmed, replace(run, report=report, adopted=adopted))
-            await settled(run.backend, {action.resource for action in series.work.actions})
+            await wait_until_settled(
+                run.backend, {action.resource for action in series.work.actions}
+            )
         except VmferryError as error:
             if number == 0 and not isinstance(error, WorkflowFailed):
                 raise  # No part is done, so the error says it all.

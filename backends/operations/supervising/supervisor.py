@@ -31,7 +31,7 @@ from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
 from backends.operations.supervising.hazards import EndangeredCopies, NewDependents, UntrackedCopies
-from backends.operations.supervising.journal import has_supervision_entry
+from backends.operations.supervising.lifecycle import has_supervision_entry
 from backends.operations.supervising.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
 from backends.operations.supervising.replicas import ReplicaWatch
 from backends.operations.supervising.rescue.recovery import blocking_migration

@@ -47,7 +47,7 @@ from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.marks import why_reserved
 from backends.operations.sending.run import Run
-from backends.operations.states import require_node, settled
+from backends.operations.states import require_node, wait_until_settled
 from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.reboot.boot_id import (
     read_boot_id,
@@ -213,7 +213,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     examined = backend.cluster
     await wait_until_dispensable(backend, node, report, plan.unchecked)
     if failed := [e.resource for e in run.cluster.failures if not is_failure_over(run.cluster, e)]:
-        await settled(backend, failed)  # Pacemaker may be about to recover them.
+        await wait_until_settled(backend, failed)  # Pacemaker may be about to recover them.
     await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
     if (reason := why_cannot_fence(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)

@@ -12,7 +12,7 @@ from backends.model.errors import Refused, VmferryError
 from backends.model.failures import cite
 from backends.model.text import some_of
 from backends.operations.planning.proposal import Context
-from backends.operations.states import settled
+from backends.operations.states import wait_until_settled
 from backends.operations.workflows.evacuation.run import read_last_evacuees
 
 
@@ -73,10 +73,10 @@ async def find_former_vms(
 
 async def wait_for_failover(context: Context, former: FormerVMs) -> FormerVMs:
     """Wait for the VMs that Pacemaker is still starting, since a node can be back before
-    its VMs have arrived elsewhere. Raises what `settled` raises."""
+    its VMs have arrived elsewhere. Raises what `wait_until_settled` raises."""
     names = (*former.away, *former.down)
     if pending := list_pending(context, former):
-        await settled(context.backend, pending)
+        await wait_until_settled(context.backend, pending)
     return _locate_vms(context, former.node, names, former.doubt)
 
 

@@ -35,7 +35,7 @@ from backends.operations.progress import Stage
 from backends.operations.sending.marks import why_reserved
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import why_unpredictable
-from backends.operations.states import require_node, settled
+from backends.operations.states import require_node, wait_until_settled
 from backends.operations.workflows.former_vms import FormerVMs, find_former_vms
 
 NOTICED_WITHIN_S = 30.0
@@ -171,7 +171,7 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
         )
     if starting := sorted({action.primitive for action in actions}):
         run.say(Stage.FOLLOWING, f"waiting for {some_of(starting)}")
-    await settled(run.backend, {action.resource for action in actions})
+    await wait_until_settled(run.backend, {action.resource for action in actions})
     await run.wait_for_migrations()
     run.entry.close("taken back")
     run.say(Stage.DONE, f"{node} is out of standby")

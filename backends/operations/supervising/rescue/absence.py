@@ -89,7 +89,7 @@ def is_absent(facts: Facts, domain: str) -> bool:
     return guests is not None and domain not in guests
 
 
-def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:
+def list_past_fencings(cluster: Cluster) -> frozenset[Fencing]:
     """Return the successful fencing events so far."""
     return frozenset(event for event in cluster.fencing if event.status == "success")
 

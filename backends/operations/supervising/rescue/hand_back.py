@@ -22,7 +22,7 @@ from backends.model.record import Record
 from backends.operations.checks.hold_release import Go, Guard, Release, examine_release, list_held
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import TimeLimit, require_vm, settled
+from backends.operations.states import TimeLimit, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.constraints import (
     list_group_clearing,
@@ -155,7 +155,7 @@ async def wait_until_stable(
     """Wait until Pacemaker has done what it planned for the released VM, and return the VM."""
     vm, before, too_late = intent.vm, own.before, _came_too_late(intent, found)
     if planned and (too_late or found.node is None or require_vm(run.cluster, vm).is_disabled):
-        await settled(run.backend, [vm])  # until that begins, it seems to rest
+        await wait_until_settled(run.backend, [vm])  # until that begins, it seems to rest
     return await run.until_vm(
         vm,
         lambda vm: _is_handed_back(run.cluster, vm, before) and (is_stable(vm) or _is_blocked(vm)),

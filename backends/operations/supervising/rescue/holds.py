@@ -23,7 +23,7 @@ from backends.operations.checks.bystanders import find_bystanders, plan_hold
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
-from backends.operations.states import require_vm, settled
+from backends.operations.states import require_vm, wait_until_settled
 from backends.operations.supervising.rescue.location import (
     ENDED_WITHIN_S,
     FENCED_WITHIN_S,
@@ -185,7 +185,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
     if not await run.until(is_over, within_s=SHOWN_WITHIN_S):
         raise WorkflowFailed(f"{hold.resource} is still in maintenance mode after {hold.end.name}")
     if actions:
-        await settled(run.backend, {action.primitive for action in actions})
+        await wait_until_settled(run.backend, {action.primitive for action in actions})
     return True
 
 

@@ -21,7 +21,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.progress import Progress, Stage, note
 from backends.operations.sending.run import Run
-from backends.operations.states import is_calm, require_node, require_vm, settled
+from backends.operations.states import is_calm, require_node, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.supervising.rescue.mode import RescueMode
@@ -72,7 +72,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             is_anchored = True
             kept = f"to keep {vm.id} on {failed.node}, vmferry had to {anchor.purpose}"
             run.report(note(vm.id, kept))
-            await settled(backend, [each.id for each in backend.cluster.vms])
+            await wait_until_settled(backend, [each.id for each in backend.cluster.vms])
         await rescue(replace(run, report=report_step), vm.id, RescueMode.RECOVER, unasked=True)
 
     try:
@@ -83,7 +83,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             await backend.refresh()
             await run.until(is_calm, within_s=FENCED_WITHIN_S)
             await hand_back()
-        await settled(backend, [vm.id])  # after a failed arrival it may migrate on
+        await wait_until_settled(backend, [vm.id])  # after a failed arrival it may migrate on
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(

@@ -30,7 +30,7 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
 from backends.operations.states import require_vm
-from backends.operations.supervising.rescue.absence import fenced_nodes
+from backends.operations.supervising.rescue.absence import list_past_fencings
 from backends.operations.supervising.rescue.constraints import (
     list_clearing,
 )
@@ -85,7 +85,7 @@ async def finish_rescue(
     Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
     over.
     """
-    end, fenced_before = 0.0, fenced_nodes(run.cluster)
+    end, fenced_before = 0.0, list_past_fencings(run.cluster)
     while True:
         began = time.monotonic()
         try:

@@ -6,7 +6,7 @@ from backends.journal.intents import BatchIntent, ChangeIntent
 from backends.model.change import ChangeKind
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import settled
+from backends.operations.states import wait_until_settled
 from backends.operations.workflows.change import messages
 from backends.operations.workflows.change.pins import (
     list_halfway,
@@ -38,7 +38,7 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
         state = messages.describe_state(run.cluster, intent)
         run.say(Stage.DONE, f"the restart has ended, and {state}")
     else:
-        await settled(run.backend, {intent.vm})
+        await wait_until_settled(run.backend, {intent.vm})
         sent = _list_sent_steps(run, intent)
         # The effect of an earlier step may be over by now, so only the last is proven again.
         done = [number for number in sent if number < len(intent.steps) - 1]
@@ -55,7 +55,7 @@ async def finish_batch(run: Run, intent: BatchIntent) -> None:
         return
     if run.records:
         await remove_pins(run)
-    await settled(run.backend, {each.vm for each in intent.changes})
+    await wait_until_settled(run.backend, {each.vm for each in intent.changes})
     run.entry.close("nothing left to send")
     unmet = []
     for change in intent.changes:

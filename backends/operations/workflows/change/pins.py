@@ -25,7 +25,7 @@ from backends.model.text import all_of
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import settled
+from backends.operations.states import wait_until_settled
 
 Pin = tuple[str, str]
 """A VM and its node."""
@@ -99,7 +99,7 @@ async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
     """Remove these pins once their VMs are at rest. Raises `WorkflowFailed` if one has to stay."""
     if not (names := _list_pinned(run.cluster, pins)):
         return
-    await settled(run.backend, names)
+    await wait_until_settled(run.backend, names)
     reason = await _try_removal(run, pins)
     if reason is None:
         return

@@ -31,8 +31,8 @@ from backends.model.resources import Resource
 from backends.model.text import all_of
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import is_busy, is_calm, settled
-from backends.operations.supervising.rescue.absence import fenced_nodes
+from backends.operations.states import is_busy, is_calm, wait_until_settled
+from backends.operations.supervising.rescue.absence import list_past_fencings
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.workflows.change import messages
 from backends.operations.workflows.change.pins import (
@@ -156,13 +156,13 @@ async def _settle_and_close(
 ) -> None:
     """Let Pacemaker finish, remove the pins, close the journal entry, and report success."""
     if isinstance(intent, BatchIntent):
-        await settled(run.backend, {each.vm for each in changes})
+        await wait_until_settled(run.backend, {each.vm for each in changes})
         await remove_pins(run)
     else:
         # A single change may be a ban or a preference, whose migrations belong to its result.
-        await settled(run.backend, affected)
+        await wait_until_settled(run.backend, affected)
         while await run.supervisor.wait_for_rescues():
-            await settled(run.backend, affected)
+            await wait_until_settled(run.backend, affected)
         await remove_pins(run)
         sources = {vm.id: vm.node for vm in before.vms}
         trips = []
@@ -290,7 +290,7 @@ def _is_proven(cluster: Cluster, change: ChangeIntent, number: int, before: Clus
     """Return whether the state shows that this step needs no more waiting."""
     step = change.steps[number]
     if step.until == Outcome.PROBED:
-        fenced = {each.node for each in fenced_nodes(cluster) - fenced_nodes(before)}
+        fenced = {each.node for each in list_past_fencings(cluster) - list_past_fencings(before)}
         if step.node in fenced:
             return True  # That node answers no probe, and runs nothing.
     return _has_reached_outcome(cluster, change, step) or _is_taken_over(cluster, step)

@@ -14,7 +14,7 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import has_no_migration, require_vm, settled
+from backends.operations.states import has_no_migration, require_vm, wait_until_settled
 from backends.operations.workflows.evacuation.pins import (
     find_pins,
     list_pin_removals,
@@ -53,7 +53,7 @@ async def _clear_pins(run: Run, intent: EvacuationIntent, *, is_partial: bool) -
     if node is not None and node.standby:
         await _remove_constraints(run, intent, vms)  # All in one write, as the plan has it.
     await remove_pins(run, may_migrate=not is_partial)
-    await settled(run.backend, vms)  # Pacemaker may now spread them anew.
+    await wait_until_settled(run.backend, vms)  # Pacemaker may now spread them anew.
 
 
 async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[str]) -> None:
@@ -61,7 +61,7 @@ async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[s
     Those would move them again later, without protection."""
     due = {each.resource for each in await run.backend.simulate(()) if each.target == intent.node}
     if returning := [vm for vm in kept if vm in due]:
-        await settled(run.backend, returning)
+        await wait_until_settled(run.backend, returning)
     if returned := [vm.id for vm in list_vms_on(run.cluster, intent.node) if vm.id in kept]:
         await _remove_constraints(run, intent, returned)
 

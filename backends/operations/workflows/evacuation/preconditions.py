@@ -11,7 +11,7 @@ from backends.backend import Backend
 from backends.model.cluster import Cluster, NodeState
 from backends.model.text import all_of
 from backends.operations.sending.waiter import Waiter
-from backends.operations.states import STUCK_AFTER_S, require_node, settled
+from backends.operations.states import STUCK_AFTER_S, require_node, wait_until_settled
 from backends.operations.workflows.evacuation.plan import (
     list_vms_on,
 )
@@ -37,7 +37,7 @@ async def wait_until_plannable(
     leaving = [vm.id for vm in list_vms_on(backend.cluster, node) if vm.managed]
     if leaving and require_node(backend.cluster, node).state is NodeState.STANDBY:
         say(f"{node} is already in standby: waiting for {all_of(leaving)} to leave")
-        await settled(backend, leaving)
+        await wait_until_settled(backend, leaving)
 
 
 def list_migrating(cluster: Cluster, node: str) -> list[str]:

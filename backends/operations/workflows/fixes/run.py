@@ -27,7 +27,7 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
-from backends.operations.states import require_vm, settled
+from backends.operations.states import require_vm, wait_until_settled
 from backends.operations.workflows.fixes.catalog import (
     VmFix,
     When,
@@ -96,7 +96,7 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     for command in to_do:
         await _send_and_follow(run, intent, command)
     if intent.reboot:
-        await settled(backend, {vm_id})
+        await wait_until_settled(backend, {vm_id})
     entry.close("cured")
     how = "while it was stopped" if waited else _require_no_surprise_restart(run, intent)
     run.say(Stage.DONE, f"{summary} ({how})")
@@ -121,7 +121,7 @@ async def _send_and_follow(run: Run, intent: FixIntent, command: Command) -> Non
     await _wait_until_configured(run, vm_id, command)
     if actions:
         run.say(Stage.FOLLOWING, " and ".join(map(str, actions)))
-        await settled(backend, {action.resource for action in actions})
+        await wait_until_settled(backend, {action.resource for action in actions})
 
 
 def _require_no_surprise_restart(run: Run, intent: FixIntent) -> str:

@@ -22,7 +22,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
-from backends.operations.states import settled
+from backends.operations.states import wait_until_settled
 from backends.operations.workflows.move.delays import find_restart
 from backends.operations.workflows.reboot.preconditions import (
     is_failure_over,
@@ -246,7 +246,7 @@ async def wait_until_in_service(backend: Backend, node: str, reboot: RollingRebo
     """Let Pacemaker recover what has just failed, and then raise like `require_in_service`."""
     cluster = backend.cluster
     if failed := [each.resource for each in cluster.failures if not is_failure_over(cluster, each)]:
-        await settled(backend, failed)
+        await wait_until_settled(backend, failed)
     require_in_service(backend, node, reboot)
 
 

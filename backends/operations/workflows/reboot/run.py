@@ -44,7 +44,7 @@ from backends.operations.progress import Progress, Stage, TurnStep
 from backends.operations.sending.run import Run
 from backends.operations.states import require_node
 from backends.operations.supervising.closing import ClosingCheck
-from backends.operations.supervising.journal import supervise
+from backends.operations.supervising.lifecycle import supervise
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.plan import EvacuationPlan

@@ -16,7 +16,7 @@ from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import is_calm
-from backends.operations.supervising.journal import supervise
+from backends.operations.supervising.lifecycle import supervise
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.deadline.domain_states import list_destroyed
 from backends.operations.workflows.power.journal import journaled

@@ -27,8 +27,8 @@ from backends.operations.planning.proposal import Proposal
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Check, Run
-from backends.operations.states import is_calm, settled
-from backends.operations.supervising.journal import supervise
+from backends.operations.states import is_calm, wait_until_settled
+from backends.operations.supervising.lifecycle import supervise
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import journaled
 from backends.operations.workflows.power.start import at_boot, membership, readiness
@@ -98,7 +98,7 @@ class _Start:
         await self._start_services()
         refused, waiting = await self._start_vms()
         await run.until(is_calm, within_s=_CALM_WITHIN_S, idle=True)
-        await settled(self._backend, self._plan.homes)
+        await wait_until_settled(self._backend, self._plan.homes)
         # A simultaneous start may have had more luck.
         disabled = edits.list_disabled(run.cluster)
         left = {vm: why for vm, why in (refused | waiting).items() if vm in disabled}
@@ -278,7 +278,7 @@ class _Start:
                 refused |= await self._start_batch([vm], {*earlier, *refused})
         else:
             self._started.update(batch)
-            await settled(self._backend, batch)
+            await wait_until_settled(self._backend, batch)
         return refused
 
     async def _require_safe_start(self, batch: Sequence[str]) -> None:

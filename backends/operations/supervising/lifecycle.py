@@ -36,8 +36,8 @@ from backends.operations.states import (
     is_calm,
     list_stuck_migrations,
     require_vm,
-    settled,
     wait_for_pacemaker,
+    wait_until_settled,
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.pacemaker.cib.overrides import as_records
@@ -159,7 +159,7 @@ async def _wind_up(supervisor: Supervision) -> None:
     has_holds = any(each.resource != each.cause for each in run.records)
     if has_holds:
         # What speaks against the end of a hold may pass, and its node may be about to be fenced.
-        await settled(run.backend, [vm.id for vm in run.cluster.vms])
+        await wait_until_settled(run.backend, [vm.id for vm in run.cluster.vms])
         await run.until(is_calm, within_s=FENCED_WITHIN_S)
         await _take_back(run)
     _require_all_reverted(run)
@@ -255,7 +255,9 @@ async def _take_back(run: Run) -> bool:
         return False
     actions = await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent)
     if started := [each.resource for each in actions if each.revives]:
-        await settled(run.backend, started)  # then what depends on them can be released too
+        await wait_until_settled(
+            run.backend, started
+        )  # then what depends on them can be released too
     return bool(actions)
 
 
