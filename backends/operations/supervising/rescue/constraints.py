@@ -5,14 +5,14 @@ If a VM was moved with its whole group, the constraint belongs to the group.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from backends.analysis.constraints import clearing_only, clearing_own, removed_by_move
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.plan import Command
-from backends.model.record import TURN
+from backends.model.record import TURN, Record
 from backends.model.replace import replace
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.mode import RescueMode
@@ -64,11 +64,16 @@ def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
     if any(each.prefers for each in own):
         return  # It has a move of its own.
     runs = {each.run for each in own}
-    settings = (setting for record in own for setting in record.settings)
-    ahead = {each.value for each in settings if each.name == TURN}
+    ahead = _list_vms_ahead(own)
     for record in cluster.records:
         if record.run not in runs or not record.prefers:
             continue
         vm = cluster.vm(record.resource)
         if vm and (vm.node != record.prefers or vm.id in ahead):
             yield vm, record.prefers
+
+
+def _list_vms_ahead(records: Iterable[Record]) -> set[str | None]:
+    """Return the VMs after which these records give a VM its turn to migrate."""
+    settings = (setting for record in records for setting in record.settings)
+    return {each.value for each in settings if each.name == TURN}

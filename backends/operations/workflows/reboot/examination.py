@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import aclosing
 
 from msgspec import Struct
 
 from backends.audit.text import reasons
-from backends.backend import Backend, ticking
+from backends.backend import Backend
 from backends.doctor.advice import in_words
 from backends.model import findings as doctor
 from backends.model.audit import LossReport, Shutdown
@@ -22,7 +21,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
-from backends.operations.states import wait_until_settled
+from backends.operations.states import wait_for_pacemaker, wait_until_settled
 from backends.operations.workflows.move.delays import find_restart
 from backends.operations.workflows.reboot.preconditions import (
     is_failure_over,
@@ -266,7 +265,8 @@ def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> No
 async def let_time_pass(backend: Backend, seconds: float) -> None:
     """Wait until the cluster state is that much newer."""
     end = backend.cluster.taken_at + seconds
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            if cluster.taken_at >= end:
-                return
+
+    async def has_passed(cluster: Cluster) -> bool:
+        return cluster.taken_at >= end
+
+    await wait_for_pacemaker(backend, has_passed, limits_silence=False)

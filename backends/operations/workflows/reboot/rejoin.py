@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import suppress
 
 from backends.aio.limits import stretch
 from backends.analysis.hosts import runs_libvirt
-from backends.backend import Backend, ticking
+from backends.backend import Backend
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.text import all_of, span_text
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.run import Run
+from backends.operations.states import wait_for_pacemaker
 from backends.operations.workflows.reboot.examination import examine_after_resync
 
 JOINS_WITHIN_S = 600.0
@@ -74,14 +75,17 @@ async def wait_for_promotions(
     await examine_after_resync(backend, report)
     report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
     end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            if not (missing := find_missing()):
-                return
-            if cluster.taken_at > end:
-                text = f"not promoted again: {all_of(missing)}"
-                report(Progress("", Stage.PROVING, text, is_note=True))
-                return
+
+    async def is_wait_over(cluster: Cluster) -> bool:
+        if not (missing := find_missing()):
+            return True
+        if cluster.taken_at > end:
+            text = f"not promoted again: {all_of(missing)}"
+            report(Progress("", Stage.PROVING, text, is_note=True))
+            return True
+        return False
+
+    await wait_for_pacemaker(backend, is_wait_over, limits_silence=False)
 
 
 async def _wait_for_node(
@@ -94,15 +98,19 @@ async def _wait_for_node(
     """Wait until the node `is_ready`. Raises `WorkflowFailed`, which says what is `missing`."""
     began = reported_at = backend.cluster.taken_at
     problem = f"{name} has booted, but {missing}"
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            node = cluster.node(name)
-            if node is not None and cluster.stale_pacemaker() is None and is_ready(node):
-                return
-            if cluster.taken_at - began > stretch(JOINS_WITHIN_S):
-                fix = f"start it there, and enable it, so that it starts when {name} boots"
-                raise WorkflowFailed(problem, fix=fix)
-            if cluster.taken_at - reported_at > _REPORT_EVERY_S:
-                reported_at = cluster.taken_at
-                text = f"{problem}; vmferry waits up to {span_text(stretch(JOINS_WITHIN_S))}"
-                report(Progress("", Stage.PROVING, text))
+
+    async def has_become_ready(cluster: Cluster) -> bool:
+        nonlocal reported_at
+        node = cluster.node(name)
+        if node is not None and cluster.stale_pacemaker() is None and is_ready(node):
+            return True
+        if cluster.taken_at - began > stretch(JOINS_WITHIN_S):
+            fix = f"start it there, and enable it, so that it starts when {name} boots"
+            raise WorkflowFailed(problem, fix=fix)
+        if cluster.taken_at - reported_at > _REPORT_EVERY_S:
+            reported_at = cluster.taken_at
+            text = f"{problem}; vmferry waits up to {span_text(stretch(JOINS_WITHIN_S))}"
+            report(Progress("", Stage.PROVING, text))
+        return False
+
+    await wait_for_pacemaker(backend, has_become_ready, limits_silence=False)
