@@ -63,6 +63,7 @@ async def test_the_scenarios_show_what_they_say() -> None:
     assert max(len(vm.id) for vm in names.vms) == 200
 
 
+@pytest.mark.thorough
 async def test_a_busy_cluster_stays_healthy_for_an_hour() -> None:
     async with SimulatedBackend(speed=0) as backend:
         moves = 0

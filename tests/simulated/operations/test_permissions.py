@@ -67,6 +67,7 @@ async def unstandby(backend, journal):
     await carry_out(end_standby, backend, "alpha", journal)
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("workflow", "word"),
     [

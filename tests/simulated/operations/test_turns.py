@@ -27,6 +27,7 @@ async def backend():
         assert (rebooted(cluster, before), left_behind(cluster)) == (set(), [])
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, moved):
     before, copies = await configured(backend), {}
@@ -76,6 +77,7 @@ async def test_an_evacuation_holds_a_vm_during_the_copy_that_it_is_ordered_after
     assert "the migration of web1" in str(error)
 
 
+@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, journal, moved):
     backend.world.guest("dns1").after = ("web1",)

@@ -204,6 +204,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         assert not left_behind(operator)
 
 
+@pytest.mark.thorough
 async def test_a_stalled_copy_is_named_once_and_more_downtime_lets_it_arrive(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -278,6 +279,7 @@ async def test_speed_says_what_is_known_and_what_is_not(
         assert not operator.app.screen.query_one("#confirm").display
 
 
+@pytest.mark.thorough
 async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

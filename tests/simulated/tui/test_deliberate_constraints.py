@@ -68,6 +68,7 @@ async def test_what_is_to_be_kept_names_the_new_node_and_stays(journal: Journal)
         assert (preferred(operator), banned(operator)) == (["charlie"], set(KEPT_FROM))
 
 
+@pytest.mark.thorough
 async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal) -> None:
     backend = SimulatedBackend(nodes=5, vms=12, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=(120, 50)) as operator:

@@ -196,6 +196,7 @@ async def test_a_restart_now_needs_the_typed_word(
         assert vm_of(operator, "web1").node is not None
 
 
+@pytest.mark.thorough
 async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(needing_a_restart(unfit), journal) as operator:
         await at_the_doctor(operator)

@@ -118,6 +118,7 @@ async def test_who_relies_on_an_old_report_has_the_cluster_examined_again(journa
         assert backend.begun == 3, "who comes meanwhile waits for that one"
 
 
+@pytest.mark.thorough
 async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
     journal: Journal,
 ) -> None:

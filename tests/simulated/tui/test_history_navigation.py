@@ -160,6 +160,7 @@ async def test_an_entry_leads_to_the_board_of_its_moment(operator: Operator) -> 
     await operator.until(lambda: screen.selection.node == "bravo", "it is highlighted")
 
 
+@pytest.mark.thorough
 async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "night")
     journal.last_viewed.note("demo", backend.world.state.now - 8 * 3600)

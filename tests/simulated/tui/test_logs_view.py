@@ -45,6 +45,7 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
     assert readers(backend) == 0
 
 
+@pytest.mark.thorough
 async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -> None:
     backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:

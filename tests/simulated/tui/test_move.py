@@ -63,6 +63,7 @@ async def test_a_vm_moved_with_the_keyboard_arrives(
         await operator.until(lambda: arrived(operator, "web1", "charlie"), "arrived")
 
 
+@pytest.mark.thorough
 async def test_a_second_drop_waits_until_the_first_has_arrived(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -268,6 +269,7 @@ async def test_a_failed_move_says_how_the_vm_stands(
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
 
+@pytest.mark.thorough
 async def test_leftover_constraints_are_removed_when_confirmed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -75,6 +75,7 @@ async def test_failed_shutdown_says_to_keep_the_storage_on_and_can_be_repeated(j
         await operator.until_sees("vmferry powers off", step_s=1)
 
 
+@pytest.mark.thorough
 async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_confirmed(journal):
     backend = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
     world = backend.world

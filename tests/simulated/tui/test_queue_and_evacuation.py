@@ -115,6 +115,7 @@ async def test_quitting_calls_off_the_moves_that_wait_for_a_slot(
     assert not any(guest.maintenance for guest in state.guests.values())
 
 
+@pytest.mark.thorough
 async def test_an_evacuation_can_protect_the_guests_in_the_same_confirmation(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -186,6 +187,7 @@ async def test_a_marked_vm_that_is_on_the_target_does_not_hold_up_the_others(bac
         assert not operator.sees("1 marked")
 
 
+@pytest.mark.thorough
 async def test_a_queue_that_is_stopped_begins_no_more(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -372,6 +374,7 @@ async def test_balance_previews_each_move_and_carries_out_none_without_confirmat
         assert not writes(operator)
 
 
+@pytest.mark.thorough
 async def test_clearing_shows_what_would_move_then(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

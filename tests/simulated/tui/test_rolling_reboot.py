@@ -151,6 +151,7 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
         assert hosts["bravo"].boots == 2
 
 
+@pytest.mark.thorough
 async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_starts_it(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -203,6 +204,7 @@ async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
         assert not operator.app.screen.query_one("VerticalScroll").max_scroll_y
 
 
+@pytest.mark.thorough
 async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
     backend = small_cluster()
     charlie = backend.world.state.hosts["charlie"]
