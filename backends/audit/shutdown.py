@@ -26,6 +26,7 @@ from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult, Report, State
+from backends.model.reboot import Problem
 from backends.model.replace import replace
 from backends.model.replicas import Shortage
 from backends.model.text import with_label, with_reason
@@ -35,6 +36,8 @@ _FIRST = (PROCESSES, *boot.BOOT_PROBES)
 
 
 class _Answers(Struct, frozen=True):
+    """What the probes of one node found, which daemons it runs, and which answers were late."""
+
     outputs: Mapping[str, ProbeResult]
     daemons: Daemons
     late: tuple[str, ...]
@@ -43,7 +46,8 @@ class _Answers(Struct, frozen=True):
 async def judge_shutdowns(
     backend: Backend, nodes: Sequence[str], report: Report | None = None
 ) -> dict[str, Shutdown]:
-    """For each node, as if it were the only one to go down, once its VMs have left.
+    """Judge a shutdown for each node, as if it were the only one to go down, once its VMs have
+    left.
 
     `report`: the doctor's, which knows DRBD and the guests' disks. Raises what
     `Backend.configuration` raises.
@@ -52,13 +56,16 @@ async def judge_shutdowns(
     survey, answers = await asyncio.gather(
         survey_nodes(backend, cluster), _ask_all(backend, nodes, report)
     )
-    mounted = await run_in_thread(_managed_directories, await backend.general_configuration())
-    return {node: _judge(cluster, node, survey, answers[node], report, mounted) for node in nodes}
+    mounted = await run_in_thread(_find_managed_directories, await backend.general_configuration())
+    return {
+        node: _judge_shutdown(cluster, node, survey, answers[node], report, mounted)
+        for node in nodes
+    }
 
 
 async def _ask_all(backend: Backend, nodes: Sequence[str], report: Report) -> dict[str, _Answers]:
     """Ask each node, and then any other about the storage that it cannot ask itself."""
-    asked = await asyncio.gather(*(_ask(backend, node, report) for node in nodes))
+    asked = await asyncio.gather(*(_ask_node(backend, node, report) for node in nodes))
     hosts = (each for each in backend.cluster.nodes if each.kind is not NodeKind.GUEST)
     online = [each.name for each in hosts if each.state not in LOST]
     own = {facts.node: facts.outputs for facts in asked}
@@ -72,7 +79,8 @@ async def _ask_all(backend: Backend, nodes: Sequence[str], report: Report) -> di
     return answers
 
 
-async def _ask(backend: Backend, node: str, report: Report) -> Facts:
+async def _ask_node(backend: Backend, node: str, report: Report) -> Facts:
+    """Ask a node how it boots and what it runs, and then about the storage that it serves."""
     facts = await backend.collect(node, _FIRST)
     daemons = parse_daemons(facts.outputs.get(PROCESSES.name, NO_ANSWER))
     probes = [*replica_probes(daemons), *address_probes(node, report)]
@@ -82,50 +90,45 @@ async def _ask(backend: Backend, node: str, report: Report) -> Facts:
     return replace(facts, outputs={**facts.outputs, **further.outputs})
 
 
-def _managed_directories(cib: bytes) -> set[str]:
+def _find_managed_directories(cib: bytes) -> set[str]:
+    """Return the mount points of all Filesystem resources."""
     primitives = read_shared(cib).resolve().primitives()
     mounts = (each for each in primitives if each.agent.endswith(":Filesystem"))
     return {each.parameters().get("directory", "").rstrip("/") for each in mounts}
 
 
-def _judge(
+def _judge_shutdown(
     cluster: Cluster, node: str, survey: Survey, own: _Answers, report: Report, mounted: set[str]
 ) -> Shutdown:
+    """Judge whether one node may go down, and will come back. `mounted`: the directories that
+    Pacemaker mounts."""
     loss = survey.lose(node) if node in survey.ids else Loss((node,))
-    stale = list(_find_last_replicas(cluster, node, report))
+    last_replicas = list(_find_last_replicas(cluster, node, report))
     served = list(judge_replicas(node, own.daemons, own.outputs))
-    disks = [d.source for each in report.devices.values() for d in each.disks if d.source]
     unchecked = dict(find_unchecked(cluster, node, own.daemons, own.outputs, report))
-    warnings = [
-        *(each.text for each in served if not each.passes and each.key not in unchecked),
-        *boot.find_missing(cluster, node, own.outputs, disks, mounted),
-        *_find_boot_faults(node, report),
-    ]
-    doubts = [*survey.doubts, *boot.find_doubts(node, own.outputs)]
-    if not own.daemons:
-        doubts.append(f"whether {node} serves storage")
+
+    warnings = [each.text for each in served if not each.passes and each.key not in unchecked]
+    warnings += boot.find_missing(cluster, node, own.outputs, _list_disk_sources(report), mounted)
+    warnings += _find_boot_faults(node, report)
     if unfenced := why_unfenced(cluster, survey.fencing, loss):
         hang = f"if {node} hung on its way down, the cluster would wait"
         warnings.append(with_reason(hang, unfenced))
-    down = [n.name for n in cluster.nodes if n.kind is NodeKind.MEMBER and n.state in LOST]
-    # Replicated storage is built to lose one node. That it bears a second has to be proven.
-    unproven = [each.text for each in served if down and not each.passes]
+
+    doubts = [*survey.doubts, *boot.find_doubts(node, own.outputs)]
+    if not own.daemons:
+        doubts.append(f"whether {node} serves storage")
+
+    objections = []
+    if node in survey.ids and (others_stop := survey.why_others_stop(loss)):
+        objections.append(others_stop)
+    objections += _find_storage_objections(cluster, last_replicas, served)
+    objections += boot.find_second_copies(cluster, node, own.outputs)
+
+    waits = _list_storage_waits(node, own, report, last_replicas, served)
     return Shutdown(
-        objections=(
-            *filter(None, [survey.why_others_stop(loss) if node in survey.ids else None]),
-            *(each.text for each in stale if not each.passes),
-            *(f"{down[0]} is already down, and {text}" for text in unproven),
-            *boot.find_second_copies(cluster, node, own.outputs),
-        ),
-        waits=(
-            *(each.text for each in stale if each.passes),
-            *(each.text for each in served if each.passes),
-            *find_client_warnings(node, own.daemons, own.outputs, report),
-            *(describe_fault(each) for each in find_silent_replicas(report) if each.node != node),
-            *survey.late,
-            *own.late,
-        ),
-        against_standby=tuple(each.text for each in stale if each.by_standby),
+        objections=tuple(objections),
+        waits=(*waits, *survey.late, *own.late),
+        against_standby=tuple(each.text for each in last_replicas if each.by_standby),
         warnings=tuple(warnings),
         doubts=tuple(doubts),
         unchecked=tuple(unchecked.values()),
@@ -135,8 +138,44 @@ def _judge(
     )
 
 
+def _list_disk_sources(report: Report) -> list[str]:
+    """List the sources of all guests' disks."""
+    sources = []
+    for devices in report.devices.values():
+        sources += [disk.source for disk in devices.disks if disk.source]
+    return sources
+
+
+def _find_storage_objections(
+    cluster: Cluster, last_replicas: Sequence[Shortage], served: Sequence[Problem]
+) -> list[str]:
+    """List why the storage cannot spare a node, as far as waiting would not help."""
+    objections = [each.text for each in last_replicas if not each.passes]
+    down = [n.name for n in cluster.nodes if n.kind is NodeKind.MEMBER and n.state in LOST]
+    if down:
+        # Replicated storage is built to lose one node. That it bears a second has to be proven.
+        unproven = [each.text for each in served if not each.passes]
+        objections += [f"{down[0]} is already down, and {text}" for text in unproven]
+    return objections
+
+
+def _list_storage_waits(
+    node: str,
+    own: _Answers,
+    report: Report,
+    last_replicas: Sequence[Shortage],
+    served: Sequence[Problem],
+) -> list[str]:
+    """List why the storage cannot spare the node yet, such as a resync."""
+    waits = [each.text for each in last_replicas if each.passes]
+    waits += [each.text for each in served if each.passes]
+    waits += find_client_warnings(node, own.daemons, own.outputs, report)
+    waits += [describe_fault(each) for each in find_silent_replicas(report) if each.node != node]
+    return waits
+
+
 def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Shortage]:
-    """The guests that have no good disk without this node."""
+    """Yield the guests that have no good disk without this node."""
     disks = Disks(report)
     others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
     for vm in cluster.vms if disks else ():
@@ -150,6 +189,7 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
 
 
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:
+    """Yield the doctor's findings that take effect when this node boots."""
     for each in report.findings:
         if each.at_boot and each.node in (None, node) and each.state is not State.OK:
             yield with_label(f"{each.check} on {node}", f"{each.seen}; {each.why}")

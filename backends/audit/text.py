@@ -19,7 +19,7 @@ def headline(audit: Audit, now: float) -> str:
 
 
 def summary(audit: Audit, now: float) -> str:
-    """What the cluster can do about the loss of a single node, such as `can lose any node` or
+    """Say what the cluster can do about the loss of a single node, such as `can lose any node` or
     `cannot lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)`. `now`: in
     epoch seconds."""
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
@@ -38,7 +38,7 @@ def summary(audit: Audit, now: float) -> str:
         return f"would restart the VMs of a lost node, but {loss}"
     if not fatal:
         return f"can lose any node{_describe_conditions(audit)}"
-    return with_label(f"cannot lose {_listed(fatal)}", _worst(fatal[0], now))
+    return with_label(f"cannot lose {_name_losses(fatal)}", _describe_worst(fatal[0], now))
 
 
 def _describe_conditions(audit: Audit) -> str:
@@ -51,50 +51,71 @@ def _describe_conditions(audit: Audit) -> str:
 
 
 def why_no_failover(audit: Audit, now: float) -> str | None:
-    """Why the cluster would survive the loss of no node at all."""
+    """Say why the cluster would survive the loss of no node at all."""
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     if audit.outage is not None or not single:
         return audit.outage or "no other node is up"
     is_always_fatal = len(single) > 1 and not any(report.is_survived for report in single)
-    return _worst(single[0], now) if is_always_fatal else None
+    return _describe_worst(single[0], now) if is_always_fatal else None
 
 
 def audit_change(
     before: Audit, after: Audit, now: float, when: str, standby: Collection[str] = ()
 ) -> AuditChange:
-    """The losses that would leave more VMs down after a plan, and those that would leave none any
-    more. `when`: such as "afterwards". `standby`: the nodes that the plan takes out of service,
-    which is no way to survive their loss."""
-    down = {report.loss.nodes: {each.vm for each in report.down} for report in before.reports}
-    # Without quorum all VMs are down, wherever they are.
-    pairs = [(down.get(r.loss.nodes, set()), r) for r in after.reports if r.loss.quorum]
-    worse = [
-        LossReport(report.loss, tuple(each for each in report.down if each.vm not in were))
-        for were, report in pairs
-        if len(report.down) > len(were)
-    ]
-    mended = [report for were, report in pairs if were and report.is_survived]
-    mended = [report for report in mended if {*report.loss.nodes}.isdisjoint(standby)]
-    # The audit of a plan has no report, so it cannot tell that a fault of the doctor's has gone.
-    lasting = {r.loss.nodes for r in before.reports if any(each.by_doctor for each in r.down)}
-    mended = [report for report in mended if report.loss.nodes not in lasting]
-    warnings, improvements = [], []
-    if worse:
-        first, *others = worse
-        more = f"; {_listed(others)} must not fail either" if others else ""
-        warnings.append(f"if {first.loss} failed {when}, {_worst(first, now)}{more}")
-    # A memory shortage that cannot be measured any more is not mended.
-    if mended and (after.is_memory_known or not before.is_memory_known):
-        nodes = "any node" if after.is_survived and not lasting else _listed(mended)
-        improvements.append(f"{when} the cluster can lose {nodes} again")
+    """Describe the losses that would leave more VMs down after a plan, and those that would leave
+    none any more. `when`: such as "afterwards". `standby`: the nodes that the plan takes out of
+    service, which is no way to survive their loss."""
+    down_before = {}
+    for report in before.reports:
+        down_before[report.loss.nodes] = {each.vm for each in report.down}
+
+    worse, survivable_again = [], []
+    for report in after.reports:
+        if not report.loss.quorum:
+            continue  # Without quorum all VMs are down, wherever they are.
+        were_down = down_before.get(report.loss.nodes, set())
+        if len(report.down) > len(were_down):
+            newly_down = tuple(each for each in report.down if each.vm not in were_down)
+            worse.append(LossReport(report.loss, newly_down))
+        stays_in_service = set(report.loss.nodes).isdisjoint(standby)
+        if were_down and report.is_survived and stays_in_service:
+            survivable_again.append(report)
+
+    warnings = _describe_worse_losses(worse, now, when)
+    improvements = _describe_improvements(before, after, survivable_again, when)
     return AuditChange(tuple(warnings), tuple(improvements))
 
 
-def _listed(reports: Sequence[LossReport]) -> str:
+def _describe_worse_losses(worse: Sequence[LossReport], now: float, when: str) -> Iterator[str]:
+    """Yield one warning for all losses that a plan makes worse, with the details of the first."""
+    if not worse:
+        return
+    first, *others = worse
+    more = f"; {_name_losses(others)} must not fail either" if others else ""
+    yield f"if {first.loss} failed {when}, {_describe_worst(first, now)}{more}"
+
+
+def _describe_improvements(
+    before: Audit, after: Audit, survivable: Sequence[LossReport], when: str
+) -> Iterator[str]:
+    """Say which nodes the cluster can lose again, as far as the audit of a plan proves it."""
+    if before.is_memory_known and not after.is_memory_known:
+        return  # A memory shortage that cannot be measured any more is not fixed.
+    # The audit of a plan has no report, so it cannot tell that a fault of the doctor's has gone.
+    lasting = {r.loss.nodes for r in before.reports if any(each.by_doctor for each in r.down)}
+    proven = [report for report in survivable if report.loss.nodes not in lasting]
+    if proven:
+        nodes = "any node" if after.is_survived and not lasting else _name_losses(proven)
+        yield f"{when} the cluster can lose {nodes} again"
+
+
+def _name_losses(reports: Sequence[LossReport]) -> str:
+    """Name the lost nodes of these reports."""
     return all_of(str(report.loss) for report in reports)
 
 
-def _worst(report: LossReport, now: float) -> str:
+def _describe_worst(report: LossReport, now: float) -> str:
+    """Say the worst that a loss would cause: a collapse, no quorum, or VMs that stay down."""
     if report.collapse is not None or not report.loss.quorum:
         return report.collapse or f"without {report.loss} the cluster would have no quorum"
     first, *others = report.down
@@ -104,8 +125,9 @@ def _worst(report: LossReport, now: float) -> str:
 
 
 def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
-    """Why the VM runs nowhere. What keeps it from every node is said once, and bans come first."""
-    found = dict.fromkeys(_barriers(fate.barriers, now))
+    """List why the VM runs nowhere. What keeps it from every node is said once, and bans come
+    first."""
+    found = dict.fromkeys(_describe_barriers(fate.barriers, now))
     if found:
         return tuple(found)
     return (fate.reason,) if fate.reason is not None else ()
@@ -119,14 +141,15 @@ def describe_costs(fate: VMFate) -> Iterator[str]:
         yield f"would start only after a failed attempt ({fate.failed_start})"
 
 
-def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
+def _describe_barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
+    """Describe what keeps a VM from nodes: first its bans, by author and day, then the rest."""
     banned: dict[tuple[str | None, str], list[Barrier]] = {}
     for each in barriers:
         if each.constraint is not None:
             day = "" if each.since is None else time.strftime("%F", time.localtime(each.since))
             banned.setdefault((each.who, day), []).append(each)
     for bans in banned.values():
-        yield f"banned from {all_of(each.node for each in bans)}{_author(bans[-1], now)}"
+        yield f"banned from {all_of(each.node for each in bans)}{_describe_author(bans[-1], now)}"
     nodes = {each.node for each in barriers}
     others = [each for each in barriers if each.constraint is None]
     for each in others:
@@ -137,7 +160,8 @@ def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
             yield each.reason if everywhere else f"on {each.node}, {each.reason}"
 
 
-def _author(barrier: Barrier, now: float) -> str:
+def _describe_author(barrier: Barrier, now: float) -> str:
+    """Say who set a ban and when, as far as that is known."""
     by = f" by {barrier.who}" if barrier.who else ""
     return f"{by}, {day_text(barrier.since, now)}" if barrier.since is not None else by
 

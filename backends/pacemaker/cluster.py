@@ -169,7 +169,7 @@ def _find_orphans(
 def in_flight(
     vm: str, history: tuple[Operation, ...], states: dict[str, NodeState]
 ) -> Iterator[Migration]:
-    """The migration whose migrate_to is the latest operation on its source, if any.
+    """Yield the migration whose migrate_to is the latest operation on its source, if any.
 
     While migrate_to is pending, memory is copied. Until migrate_from is recorded on the target, the
     guest switches over. Then the source is stopped, until that stop is recorded (the sequence of
@@ -187,28 +187,37 @@ def in_flight(
         is_lost = states.get(source, NodeState.OFFLINE) in LOST or states.get(arrived_on) in LOST
         if source not in departures and not is_lost:
             yield Migration(vm, source, arrived_on, Phase.STOPPING)
-    for node, operation in departures.items():
-        target, last = operation.target, newest[node]
-        if states.get(node, NodeState.OFFLINE) in LOST:
+    for source, migrate_to in departures.items():
+        if states.get(source, NodeState.OFFLINE) in LOST:
             continue
-        if operation.pending:
-            yield Migration(vm, node, target, Phase.COPYING)
-        elif operation.succeeded and target is not None and states.get(target) not in LOST:
-            last_on_target = newest.get(target)
-            migrate_from = (
-                last_on_target
-                if last_on_target is not None and last_on_target.task == "migrate_from"
-                else None
-            )
-            if migrate_from is not None and migrate_from.succeeded:
-                if last is operation or (last.task == "stop" and last.pending):
-                    yield Migration(vm, node, target, Phase.STOPPING)
-            elif (
-                last is operation
-                and (migrate_from is None or migrate_from.pending)
-                and not _migrate_from_failed(operation, history)
-            ):
-                yield Migration(vm, node, target, Phase.SWITCHING)
+        if migrate_to.pending:
+            yield Migration(vm, source, migrate_to.target, Phase.COPYING)
+        elif (phase := _find_phase_after_copy(migrate_to, newest, history, states)) is not None:
+            yield Migration(vm, source, migrate_to.target, phase)
+
+
+def _find_phase_after_copy(
+    migrate_to: Operation,
+    newest: Mapping[str, Operation],
+    history: Iterable[Operation],
+    states: Mapping[str, NodeState],
+) -> Phase | None:
+    """Return the phase of a migration whose migrate_to has ended; `None` if it is over. `newest`:
+    the last operation on each node, apart from monitors."""
+    target = migrate_to.target
+    if not migrate_to.succeeded or target is None or states.get(target) in LOST:
+        return None
+    on_source, on_target = newest[migrate_to.node], newest.get(target)
+    is_last_on_source = on_source is migrate_to
+    if on_target is not None and on_target.task == "migrate_from":
+        if on_target.succeeded:
+            is_stopping = on_source.task == "stop" and on_source.pending
+            return Phase.STOPPING if is_last_on_source or is_stopping else None
+        if not on_target.pending:
+            return None  # The migrate_from has failed.
+    if is_last_on_source and not _migrate_from_failed(migrate_to, history):
+        return Phase.SWITCHING
+    return None
 
 
 def _find_stopping_sources(newest: dict[str, Operation]) -> Iterator[tuple[str, str]]:
@@ -223,7 +232,7 @@ def _find_stopping_sources(newest: dict[str, Operation]) -> Iterator[tuple[str, 
 
 
 def _migrate_from_failed(migrate_to: Operation, history: Iterable[Operation]) -> bool:
-    """Whether the migrate_from that belongs to this migrate_to has failed. One that is older
+    """Return whether the migrate_from that belongs to this migrate_to has failed. One that is older
     belongs to an earlier migration between the same nodes."""
     return any(
         migrate_from.task == "migrate_from"
@@ -237,36 +246,59 @@ def _migrate_from_failed(migrate_to: Operation, history: Iterable[Operation]) ->
 def _find_waiting_migrations(
     status: Status, cib: Cib, running: dict[str, Migration]
 ) -> Iterator[Migration]:
-    """VMs that should move, but wait for their turn or because of the migration-limit. Pacemaker
-    reports them nowhere.
+    """Yield the VMs that should move, but wait for their turn or because of the migration-limit.
+    Pacemaker reports them nowhere.
 
     The limit applies to each node, and counts the migrations from it and to it together
     (`te_should_perform_action` of Pacemaker's controller).
     """
-    turns = {r.resource for r in cib.records if any(each.name == TURN for each in r.settings)}
-    if cib.migration_limit is None and not turns:
+    taking_turns = _find_vms_taking_turns(cib)
+    if cib.migration_limit is None and not taking_turns:
         return
-    places = {
+    places = _locate_movable_resources(status)
+    migrations_on: Counter[str | None] = Counter()
+    for migration in running.values():
+        if migration.vm in places or migration.phase is Phase.COPYING:
+            migrations_on.update((migration.source, migration.target))
+
+    for vm, source, target in _find_requested_moves(status, cib, places):
+        if vm in running:
+            continue
+        limit = 1 if vm in taking_turns else cib.migration_limit
+        if limit is not None and max(migrations_on[source], migrations_on[target]) >= limit:
+            yield Migration(vm, source, target, Phase.WAITING)
+
+
+def _find_vms_taking_turns(cib: Cib) -> set[str]:
+    """Return the VMs that, by vmferry's records, migrate one after the other."""
+    return {r.resource for r in cib.records if any(each.name == TURN for each in r.settings)}
+
+
+def _locate_movable_resources(status: Status) -> dict[str, tuple[str, ...]]:
+    """Return the nodes of each resource that is managed, and neither blocked nor failed."""
+    return {
         resource.id: resource.nodes
         for resource in status.resources
         if resource.managed and not (resource.blocked or resource.failed)
     }
-    active = (m for m in running.values() if m.vm in places or m.phase is Phase.COPYING)
-    moving = Counter(node for m in active for node in (m.source, m.target))
+
+
+def _find_requested_moves(
+    status: Status, cib: Cib, places: Mapping[str, tuple[str, ...]]
+) -> Iterator[tuple[str, str, str]]:
+    """Yield VM, source and target of each live migration that a move's preference asks for."""
     online = {node.name for node in status.nodes if node.can_host}
     migratable = {vm.id for vm in cib.vms if vm.allow_migrate}
     for constraint in cib.constraints:
-        place = places.get(constraint.vm, ())
-        limit = 1 if constraint.vm in turns else cib.migration_limit
-        if (
-            constraint.id == f"cli-prefer-{constraint.vm}"
-            and constraint.vm in migratable - set(running)
-            and len(place) == 1
-            and constraint.node in online - {place[0]}
-            and limit is not None
-            and max(moving[place[0]], moving[constraint.node]) >= limit
-        ):
-            yield Migration(constraint.vm, place[0], constraint.node, Phase.WAITING)
+        vm, target = constraint.vm, constraint.node
+        if constraint.id != f"cli-prefer-{vm}" or vm not in migratable:
+            continue
+        nodes = places.get(vm, ())
+        if len(nodes) != 1:
+            continue  # Only a VM that runs on exactly one node can migrate.
+        source = nodes[0]
+        if target in online and target != source:
+            yield vm, source, target
 
 
 def _build_vm(

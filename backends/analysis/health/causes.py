@@ -9,7 +9,16 @@ from msgspec import Struct
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
 from backends.analysis.states import SILENT, node_state_text
-from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind, VMState
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    ConstraintKind,
+    Failure,
+    Fencing,
+    Node,
+    NodeKind,
+    VMState,
+)
 from backends.model.cluster_shell import in_shell
 from backends.model.failures import OperationError, cite
 from backends.model.text import all_of, with_reason
@@ -36,6 +45,7 @@ def is_halted(cluster: Cluster) -> bool:
 
 
 def fault_of_lost(cluster: Cluster, node: str) -> str:
+    """Return the fault under which the consequences of a lost node are grouped."""
     return QUORUM if is_halted(cluster) else f"node {node}"
 
 
@@ -53,18 +63,19 @@ def failed_fencings(cluster: Cluster, node: str) -> list[Fencing]:
 
 
 def failure_text(failure: Failure, errors: Errors) -> str:
-    """With the real error, if that has been looked up."""
+    """Describe a failed operation, with the real error if that has been looked up."""
     what = f"{failure.task} of {failure.resource} failed on {failure.node}"
     text = with_reason(what, cite(failure.reason, failure.resource))
     return error.added_to(text) if (error := errors.get(failure)) else text
 
 
 def fault_of_failure(cluster: Cluster, failure: Failure) -> str:
+    """Return the fault under which the consequences of a failed operation are grouped."""
     return f"{'VM' if cluster.vm(failure.resource) else 'resource'} {failure.resource}"
 
 
 def why_lost(cluster: Cluster, node: str) -> Cause:
-    """For a VM on a node that is lost, and not known to be off."""
+    """Explain the outage of a VM whose node is lost, and not known to be off."""
     if is_halted(cluster):
         return Cause(QUORUM, f"{node} is lost, and cannot be fenced without quorum")
     if failed_fencings(cluster, node):
@@ -92,39 +103,61 @@ def steps_for_failure(failure: Failure, errors: Errors) -> tuple[Step, ...]:
 
 
 def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
-    """For a VM that should run, and runs nowhere. `failures`: its own, the newest last."""
+    """Explain why a VM that should run runs nowhere. `failures`: its own, the newest last."""
     if is_halted(cluster) and vm.needs_quorum:
         return Cause(QUORUM, "the cluster has no quorum")
-    if (held := _held(cluster, vm)) is not None:
+    if (held := _find_blocking_setting(cluster, vm)) is not None:
         return held
     if starts := [each for each in failures if each.task == "start"]:
-        return _failed(cluster, vm, starts, errors)
+        return _explain_failures(cluster, vm, starts, errors)
     hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
+    if (homeless := _why_no_host(cluster, vm, hosts, errors)) is not None:
+        return homeless
+    if failures:
+        return _explain_failures(cluster, vm, failures[-1:], errors)
+    return Cause("down")
+
+
+def _why_no_host(cluster: Cluster, vm: VM, hosts: Sequence[Node], errors: Errors) -> Cause | None:
+    """Explain what keeps these nodes from starting the VM; `None` if nothing is known."""
     usable = {node.name for node in hosts if node.can_host}
-    if below := _failures_of_needed(cluster, vm, usable):
-        return _failed(cluster, vm, below, errors)
-    barriers = list(_barriers(vm, usable))
-    unclean = next((node.name for node in hosts if node.unclean), None)
-    if unclean is not None and usable - {node for node, _ in barriers}:
-        return why_lost(cluster, unclean)
+    failed_dependencies = _find_failed_dependencies(cluster, vm, usable)
+    if failed_dependencies:
+        return _explain_failures(cluster, vm, failed_dependencies, errors)
+
+    barriers = list(_find_barriers(vm, usable))
+    allowed = usable - {node for node, _ in barriers}
+    unclean = [node.name for node in hosts if node.unclean]
+    if unclean and allowed:
+        return why_lost(cluster, unclean[0])  # It has a place, so it only waits for the fencing.
     if barriers or not usable:
-        closed = [node for node in hosts if not node.can_host]
-        reasons = [*dict.fromkeys(reason for _, reason in barriers)]
-        reasons += [f"{node.name} is {node_state_text(node.state)}" for node in closed]
-        steps = [
-            Step(f"end the standby of {node.name}", f"vmferry unstandby {node.name}")
-            for node in closed
-            if node.standby and node.state not in SILENT
-        ][:1]
-        if _bans(vm, usable):
-            steps.insert(0, Step("remove its bans", f"vmferry clear {vm.id}", "c"))
-        reason = "; ".join(reasons)
-        return Cause(f"VM {vm.id}" if _bans(vm, usable) else reason, reason, tuple(steps))
-    return _failed(cluster, vm, failures[-1:], errors) if failures else Cause("down")
+        return _explain_barriers(vm, hosts, usable, barriers)
+    return None
 
 
-def _held(cluster: Cluster, vm: VM) -> Cause | None:
-    """Return a setting because of which Pacemaker does not try to start it."""
+def _explain_barriers(
+    vm: VM, hosts: Sequence[Node], usable: set[str], barriers: Sequence[tuple[str, str]]
+) -> Cause:
+    """Say what keeps the VM from the usable nodes, why the others take no VM, and what helps."""
+    closed = [node for node in hosts if not node.can_host]
+    reasons = list(dict.fromkeys(reason for _, reason in barriers))
+    reasons += [f"{node.name} is {node_state_text(node.state)}" for node in closed]
+    reason = "; ".join(reasons)
+
+    fault = reason
+    steps = []
+    if _list_banned_nodes(vm, usable):
+        fault = f"VM {vm.id}"  # No other VM is down because of these bans.
+        steps.append(Step("remove its bans", f"vmferry clear {vm.id}", "c"))
+    for node in closed:
+        if node.standby and node.state not in SILENT:
+            steps.append(Step(f"end the standby of {node.name}", f"vmferry unstandby {node.name}"))
+            break  # One node is enough.
+    return Cause(fault, reason, tuple(steps))
+
+
+def _find_blocking_setting(cluster: Cluster, vm: VM) -> Cause | None:
+    """Return a setting because of which Pacemaker does not try to start the VM."""
     if cluster.stops_all:
         unset = "crm_attribute --name stop-all-resources --delete"
         end = Step("unset it", in_shell(unset, cluster.shell))
@@ -144,8 +177,10 @@ def _held(cluster: Cluster, vm: VM) -> Cause | None:
     return None
 
 
-def _failed(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
-    """`failures`: of the VM itself, or of what it needs."""
+def _explain_failures(
+    cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors
+) -> Cause:
+    """Make a cause of the last of these failures, which are of the VM or of what it needs."""
     *earlier, last = failures
     alike = (each.node for each in earlier if each.resource == last.resource)
     others = all_of(dict.fromkeys(node for node in alike if node != last.node))
@@ -159,31 +194,34 @@ def _failed(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Error
     return Cause(fault_of_failure(cluster, last), reason, (Step(fix or "fix that error"), again))
 
 
-def _failures_of_needed(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:
+def _find_failed_dependencies(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:
     """Return the failed starts of what the VM needs, and has on none of these nodes; the newest
     last."""
     lacking = {(each.needs, each.node) for each in vm.obstacles if each.needs}
     needed = {name for name, _ in lacking if all((name, node) in lacking for node in nodes)}
     starts = (each for each in cluster.failures if each.task == "start" and nodes)
-    found = (each for each in starts if not needed.isdisjoint(_lineage(cluster, each.resource)))
+    found = (
+        each for each in starts if not needed.isdisjoint(_walk_up_resource(cluster, each.resource))
+    )
     return sorted(found, key=lambda each: each.at or 0.0)
 
 
-def _lineage(cluster: Cluster, name: str) -> Iterator[str]:
+def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:
     """Yield a resource, and the groups and clones that contain it."""
     yield name
     if (resource := cluster.resource(name)) is not None and resource.parent is not None:
-        yield from _lineage(cluster, resource.parent)
+        yield from _walk_up_resource(cluster, resource.parent)
 
 
-def _bans(vm: VM, nodes: set[str]) -> list[str]:
+def _list_banned_nodes(vm: VM, nodes: set[str]) -> list[str]:
+    """List those of the nodes from which the VM or its group is banned."""
     bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
     return sorted(nodes & {ban.node for ban in bans if ban.node})
 
 
-def _barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
+def _find_barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
     """Yield what keeps it from these nodes: pairs of a node and a reason."""
-    banned = _bans(vm, nodes)
+    banned = _list_banned_nodes(vm, nodes)
     yield from ((node, f"it is banned from {all_of(banned)}") for node in banned)
     yield from ((each.node, each.reason) for each in vm.obstacles if each.node in nodes)
 

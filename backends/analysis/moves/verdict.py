@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
@@ -40,15 +40,16 @@ GiB = 1 << 30
 
 
 def refusal(cluster: Cluster, vms: tuple[str, ...], node: str) -> Verdict | None:
-    """The verdict on a move that is impossible whatever the scheduler predicts; `None` if the
-    scheduler has to be asked."""
-    reason = next(_objections(cluster, vms, node), None)
+    """Return the verdict on a move that is impossible whatever the scheduler predicts; `None` if
+    the scheduler has to be asked."""
+    reason = next(_find_objections(cluster, vms, node), None)
     if reason is None:
         return None
     return Verdict(vms, node, VerdictKind.REFUSED, (reason,), version=cluster.version)
 
 
-def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[str]:
+def _find_objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[str]:
+    """Yield why the VMs cannot be moved to the node `name`, the most helpful reason first."""
     stale = cluster.stale_pacemaker()
     if stale is not None:
         yield f"the cluster state is outdated: {stale.reason}"
@@ -58,7 +59,7 @@ def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[s
     if cluster.maintenance:
         yield "the cluster is in maintenance mode"
     for vm in known:
-        yield from _objections_anywhere(cluster, vm)
+        yield from _find_objections_anywhere(cluster, vm)
     node = cluster.node(name)
     if node is None:
         yield f"there is no node {name}"
@@ -69,17 +70,17 @@ def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[s
     elif (down := why_no_libvirt(cluster, name)) is not None:
         for vm in known:
             if is_banned(vm, name):  # To start libvirt there would not help.
-                yield from _objections_there(cluster, vm, name)
+                yield from _find_objections_there(cluster, vm, name)
                 yield _why_not_there(cluster, vm.id, name, None)
         yield f"{down}: no VM can be started there"
     for vm in known:
-        yield from _objections_there(cluster, vm, name)
+        yield from _find_objections_there(cluster, vm, name)
     if (reason := why_unsupported(cluster)) is not None:
         yield reason  # last, because reasons that hold for any release are more helpful
 
 
-def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
-    """Why the VM cannot be moved to any node."""
+def _find_objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
+    """Yield why the VM cannot be moved to any node."""
     if vm.orphan:
         yield f"{vm.id} is no longer in the configuration: Pacemaker would stop it, not move it"
     elif cluster.migration(vm.id) is not None:
@@ -109,7 +110,8 @@ def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
         )
 
 
-def _objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
+def _find_objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
+    """Yield why the VM cannot be moved to this node in particular."""
     if vm.node == node:
         yield f"{vm.id} is already on {node}"
     elif (ban := deliberate_bans(vm).get(node)) is not None:
@@ -121,75 +123,124 @@ def _objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
 def assess_move(
     cluster: Cluster, vms: tuple[str, ...], node: str, prediction: Prediction
 ) -> Verdict:
-    """The verdict on moving these VMs to this node, from the scheduler's prediction."""
-    own = {action.resource: action for action in prediction.moved if action.resource in vms}
-    others = tuple(action for action in prediction.moved if action.resource not in vms)
-    back = tuple(prediction.cleared or ())
-    actions = (*own.values(), *others, *back)
+    """Return the verdict on moving these VMs to this node, from the scheduler's prediction."""
+    own, others = _split_actions(prediction.moved, vms)
+    afterwards = tuple(prediction.cleared or ())
+    actions = (*own.values(), *others, *afterwards)
 
-    unmoved = [vm for vm in vms if vm not in own or own[vm].target != node]
-    if unmoved:
-        reasons = tuple(_why_not_there(cluster, vm, node, own.get(vm)) for vm in unmoved)
-        return Verdict(vms, node, VerdictKind.REFUSED, reasons, actions, version=prediction.version)
+    refusals = tuple(_explain_unmoved(cluster, vms, node, own))
+    if refusals:
+        return Verdict(
+            vms, node, VerdictKind.REFUSED, refusals, actions, version=prediction.version
+        )
 
     reboots = tuple(vm for vm in vms if own[vm].kind is not ActionKind.MIGRATE)
     # A migration that is bound to fail once the constraint is gone does not happen: the effect is
     # predicted again right before the removal, and the constraint stays.
-    follows = [action for action in back if why_migration_fails(cluster, action) is None]
-    returning = [action for action in follows if action.resource in vms and _leaves(action, node)]
+    follows = [action for action in afterwards if why_migration_fails(cluster, action) is None]
+    returning = [
+        action for action in follows if action.resource in vms and _leaves_node(action, node)
+    ]
     shortages = tuple(_describe_shortages(cluster, node, prediction.moved))
-    reasons = (
-        *(_why_reboot(cluster, own[vm]) for vm in reboots),
-        *(_returns(action) for action in returning),
-        *(f"also: {_in_words(cluster, action)}" for action in others),
-        *(
-            f"afterwards: {_afterwards(cluster, action)}"
-            for action in back
-            if action not in returning
-        ),
-        *shortages,
-    )
-    lowered = (
-        f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it temporarily"
-        for vm in map(cluster.vm, vms)
-        if vm is not None and vm.is_stuck
-    )
+
+    reasons = [_why_reboot(cluster, own[vm]) for vm in reboots]
+    reasons += _describe_side_effects(cluster, returning, others, afterwards)
+    reasons += shortages
+    kind = _choose_kind(reboots, shortages, returning, reasons)
+    reasons += _describe_lowered_stickiness(cluster, vms)  # This makes no verdict worse.
+
     also_rebooted = stopped_guests(cluster, (*others, *follows))
     return Verdict(
         vms,
         node,
-        _kind(reboots, shortages, returning, reasons),
-        (*reasons, *lowered),
+        kind,
+        tuple(reasons),
         actions,
         reboots=tuple(dict.fromkeys((*reboots, *also_rebooted))),
         version=prediction.version,
-        returns_to=next((action.target for action in returning), None),
-        lifted=tuple(
-            each.id
-            for vm in filter(None, map(cluster.vm, vms))
-            for each in vm.constraints
-            if (each.kind, each.node) == (ConstraintKind.BAN, node)
-        ),
+        returns_to=returning[0].target if returning else None,
+        lifted=tuple(_find_lifted_bans(cluster, vms, node)),
     )
 
 
-def _kind(*found: Sequence[object]) -> VerdictKind:
-    """The worst kind that applies. `found`: reboots, shortages, VMs that return, and all
-    reasons."""
-    kinds = (
-        VerdictKind.REBOOT,
-        VerdictKind.NO_ROOM,
-        VerdictKind.RETURNS,
-        VerdictKind.SIDE_EFFECTS,
-    )
-    return next((kind for kind, any_ in zip(kinds, found, strict=True) if any_), VerdictKind.LIVE)
+def _split_actions(
+    actions: Sequence[Action], vms: Sequence[str]
+) -> tuple[dict[str, Action], list[Action]]:
+    """Return the action of each of these VMs, and the actions of all other resources."""
+    own = {action.resource: action for action in actions if action.resource in vms}
+    others = [action for action in actions if action.resource not in vms]
+    return own, others
 
 
-def _leaves(action: Action, node: str) -> bool:
+def _explain_unmoved(
+    cluster: Cluster, vms: Sequence[str], node: str, actions: Mapping[str, Action]
+) -> Iterator[str]:
+    """Yield a reason for each VM that the scheduler would not bring to the node."""
+    for vm in vms:
+        action = actions.get(vm)
+        if action is None or action.target != node:
+            yield _why_not_there(cluster, vm, node, action)
+
+
+def _describe_side_effects(
+    cluster: Cluster,
+    returning: Sequence[Action],
+    others: Sequence[Action],
+    afterwards: Sequence[Action],
+) -> Iterator[str]:
+    """Say which VMs return, what else happens with the move, and what follows once its constraint
+    is removed."""
+    for action in returning:
+        yield _describe_return(action)
+    for action in others:
+        yield f"also: {_describe_action(cluster, action)}"
+    for action in afterwards:
+        if action not in returning:
+            yield f"afterwards: {_describe_later_action(cluster, action)}"
+
+
+def _describe_lowered_stickiness(cluster: Cluster, vms: Sequence[str]) -> Iterator[str]:
+    """Yield a note for each VM that can move only with a lower stickiness."""
+    for vm in map(cluster.vm, vms):
+        if vm is not None and vm.is_stuck:
+            yield f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it temporarily"
+
+
+def _find_lifted_bans(cluster: Cluster, vms: Sequence[str], node: str) -> Iterator[str]:
+    """Yield the ids of these VMs' bans from the node, which the move removes."""
+    for vm in map(cluster.vm, vms):
+        if vm is None:
+            continue
+        for constraint in vm.constraints:
+            if constraint.kind is ConstraintKind.BAN and constraint.node == node:
+                yield constraint.id
+
+
+def _choose_kind(
+    reboots: Sequence[str],
+    shortages: Sequence[str],
+    returning: Sequence[Action],
+    reasons: Sequence[str],
+) -> VerdictKind:
+    """Return the worst kind of verdict that applies to a possible move."""
+    if reboots:
+        return VerdictKind.REBOOT
+    if shortages:
+        return VerdictKind.NO_ROOM
+    if returning:
+        return VerdictKind.RETURNS
+    if reasons:
+        return VerdictKind.SIDE_EFFECTS
+    return VerdictKind.LIVE
+
+
+def _leaves_node(action: Action, node: str) -> bool:
+    """Return whether the action takes its resource to another node than this one."""
     return action.target not in (None, node)
 
 
-def _returns(action: Action) -> str:
+def _describe_return(action: Action) -> str:
+    """Say where a VM goes once the constraint of its move is removed."""
     how = "" if action.kind is ActionKind.MIGRATE else ", with a restart"
     return (
         f"{action.resource} will return to {action.target} once the constraint of the move is "
@@ -198,18 +249,20 @@ def _returns(action: Action) -> str:
 
 
 def _why_not_there(cluster: Cluster, vm: str, node: str, instead: Action | None) -> str:
+    """Say what keeps the VM from the node, and what Pacemaker would do `instead`."""
     vm_there = cluster.vm(vm)
     known = vm_there.obstacles if vm_there is not None else ()
     keeps = "; ".join(dict.fromkeys(each.reason for each in known if each.node == node))
     if not keeps:
-        keeps = _waits_for_fencing(cluster) or "a constraint or dependency prevents it"
+        keeps = _describe_awaited_fencing(cluster) or "a constraint or dependency prevents it"
     refusal = f"Pacemaker would not move {vm} to {node}: {keeps}"
     if instead is not None:
-        return f"{refusal}; instead it would {_in_words(cluster, instead)}"
+        return f"{refusal}; instead it would {_describe_action(cluster, instead)}"
     return refusal
 
 
-def _waits_for_fencing(cluster: Cluster) -> str | None:
+def _describe_awaited_fencing(cluster: Cluster) -> str | None:
+    """Say which nodes must be fenced first; `None` if no node is unclean."""
     unclean = [node.name for node in cluster.nodes if node.state is NodeState.UNCLEAN]
     if not unclean:
         return None
@@ -217,18 +270,23 @@ def _waits_for_fencing(cluster: Cluster) -> str | None:
 
 
 def _why_reboot(cluster: Cluster, action: Action) -> str:
+    """Say why a VM would be restarted instead of migrated live."""
     vm = cluster.vm(action.resource)
     why = vm.live_migration.reason if vm and vm.live_migration.possible is False else None
     why = why or action.reason or "it depends on a resource that must itself stop or is missing"
     return f"{why}: {action.resource} would be stopped and started again"
 
 
-def _afterwards(cluster: Cluster, action: Action) -> str:
-    stays = why_migration_fails(cluster, action) is not None
-    return f"{_in_words(cluster, action)}{': the constraint of the move stays' if stays else ''}"
+def _describe_later_action(cluster: Cluster, action: Action) -> str:
+    """Describe an action that would follow the removal of the move's constraint."""
+    text = _describe_action(cluster, action)
+    if why_migration_fails(cluster, action) is not None:
+        return f"{text}: the constraint of the move stays"
+    return text
 
 
-def _in_words(cluster: Cluster, action: Action) -> str:
+def _describe_action(cluster: Cluster, action: Action) -> str:
+    """Describe an action, and add if it would fail or stop a guest."""
     if (why := why_migration_fails(cluster, action)) is not None:
         return f"{action}, which fails: {why}"
     return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
@@ -253,12 +311,12 @@ def _describe_shortages(cluster: Cluster, node: str, actions: Sequence[Action]) 
 
 
 def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan:
-    """The steps, warnings and exact commands for a verdict. `keep`: the constraint of the move
-    stays."""
+    """Build the steps, warnings and exact commands for a verdict. `keep`: the constraint of the
+    move stays."""
     vms = [vm for vm in map(cluster.vm, verdict.vms) if vm is not None]
     places = dict.fromkeys(verdict.vms, verdict.node)
     live = [vm for vm in vms if vm.id not in verdict.reboots]
-    beside = [vm for vm in map(cluster.vm, _migrating_beside(verdict)) if vm is not None]
+    beside = [vm for vm in map(cluster.vm, _list_other_migrating(verdict)) if vm is not None]
     constraints = (text for vm in vms for text in describe(vm, verdict.node, keep=keep))
     refused = verdict.kind is VerdictKind.REFUSED
     going = {
@@ -268,7 +326,7 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
     stopped = tuple((vm.id, vm.shutdown_limit_s) for vm in rebooted)
     return Plan(
         verdict=verdict,
-        steps=tuple(step for vm in vms for step in _steps(vm, verdict, keep=keep)),
+        steps=tuple(step for vm in vms for step in _describe_steps(vm, verdict, keep=keep)),
         warnings=()
         if refused
         else (
@@ -282,13 +340,14 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
         commands=(
             () if refused else move_commands(cluster, places, alone=verdict.reboots, keep=keep)
         ),
-        deadline_s=_deadline_s(live),
+        deadline_s=_find_deadline_s(live),
         keep=keep,
         shutdown_limits_s=stopped,
     )
 
 
 def how_to_keep(verdict: Verdict) -> Iterator[str]:
+    """Yield advice on keeping VMs on the target, if they would return."""
     if verdict.returns_to is not None:
         names = all_of(verdict.returning or verdict.vms)
         yield (
@@ -297,14 +356,15 @@ def how_to_keep(verdict: Verdict) -> Iterator[str]:
         )
 
 
-def _migrating_beside(verdict: Verdict) -> tuple[str, ...]:
-    """The other VMs that migrate live because of the move. Their migrations can fail too."""
+def _list_other_migrating(verdict: Verdict) -> tuple[str, ...]:
+    """List the other VMs that migrate live because of the move. Their migrations can fail too."""
     migrating = (each.resource for each in verdict.actions if each.kind is ActionKind.MIGRATE)
     gone = (*verdict.vms, *verdict.reboots)
     return tuple(dict.fromkeys(name for name in migrating if name not in gone))
 
 
-def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
+def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
+    """Yield the steps of one VM's move, as the plan shows them."""
     if verdict.kind is VerdictKind.REFUSED:
         return
     for lifted in vm.constraints:
@@ -334,9 +394,9 @@ def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
     yield "keep the constraint, as requested" if keep else "remove the constraint"
 
 
-def _deadline_s(vms: Sequence[VM]) -> float | None:
-    """The shortest migrate_to timeout of these VMs; `None` if one is unknown, or if no VM migrates
-    live."""
+def _find_deadline_s(vms: Sequence[VM]) -> float | None:
+    """Return the shortest migrate_to timeout of these VMs; `None` if one is unknown, or if no VM
+    migrates live."""
     known = [vm.migrate_to_timeout_s for vm in vms]
     return None if None in known else min(filter(None, known), default=None)
 

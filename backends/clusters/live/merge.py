@@ -91,55 +91,85 @@ def merge(
     Nodes and VMs that equal those of `before` are the same objects, so that nobody needs to compare
     them again.
     """
+    before = before or Cluster()
+    cache = cache or MergeCache()
+    samples = _select_current_samples(pacemaker, views)
+    _update_cached_vms(cache, pacemaker, samples, domains, backings, titles, before)
+
+    nodes = []
+    stale = [] if silence is None else [silence]
+    for node in pacemaker.nodes:
+        view = views.get(node.name, _UNKNOWN)
+        nodes.append(_merge_node(node, view, samples, before.node(node.name)))
+        libvirt = view.hypervisor
+        if libvirt.is_silent:
+            stale.append(
+                StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
+            )
+
+    migrations = []
+    for migration in pacemaker.migrations:
+        vm = cache.vms[migration.vm].merged
+        merged = _merge_migration(migration, vm, samples, progress.get(migration.vm))
+        migrations.append(track_passes(before.migration(migration.vm), merged))
+
+    return replace(
+        pacemaker,
+        nodes=tuple(nodes),
+        vms=tuple([each.merged for each in cache.vms.values()]),
+        migrations=tuple(migrations),
+        stale=tuple(stale),
+    )
+
+
+def _select_current_samples(
+    pacemaker: Cluster, views: Mapping[str, NodeSample]
+) -> dict[str, Sample]:
+    """Return the last sample of each node that is not lost, and whose libvirt still answers."""
     lost = {n.name for n in pacemaker.nodes if n.state in (NodeState.OFFLINE, NodeState.UNCLEAN)}
-    samples = {
-        name: view.sample
-        for name, view in views.items()
-        if view.sample is not None
-        and view.hypervisor.state is HypervisorState.UP
-        and name not in lost
-    }
+    samples = {}
+    for name, view in views.items():
+        is_current = view.hypervisor.state is HypervisorState.UP and name not in lost
+        if view.sample is not None and is_current:
+            samples[name] = view.sample
+    return samples
+
+
+def _update_cached_vms(
+    cache: MergeCache,
+    pacemaker: Cluster,
+    samples: Mapping[str, Sample],
+    domains: Mapping[str, str],
+    backings: Mapping[str, Backing],
+    titles: Mapping[str, str],
+    before: Cluster,
+) -> None:
+    """Fill the cache with the current VMs. Merge only those again of which something is new."""
     alive = tuple(
         n.name for n in pacemaker.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
     )
-    before, cache = before or Cluster(), cache or MergeCache()
-    if cache.scope != (scope := (alive, tuple(samples), backings, titles)):
-        cache.scope, cache.vms = scope, {}
+    scope = (alive, tuple(samples), backings, titles)
+    earlier = cache.vms
+    if cache.scope != scope:
+        cache.scope = scope
+        earlier = {}  # Every VM depends on the scope.
+
     reported = _index_domains(samples)
-    earlier, cache.vms = cache.vms, {}
+    cache.vms = {}
     for vm in pacemaker.vms:
         name = domains.get(vm.id) or vm.domain
-        seen, last = reported.get(name or vm.id, ()), earlier.get(vm.id)
+        seen = reported.get(name or vm.id, ())
+        last = earlier.get(vm.id)
         if last is None or last.vm is not vm or last.name != name or last.reported != seen:
             backing, title = backings.get(vm.id), titles.get(vm.id)
             last = _merge_vm(vm, name, title, backing, seen, alive, samples, before.vm(vm.id))
         cache.vms[vm.id] = last
-    stale = tuple(
-        StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
-        for node in pacemaker.nodes
-        if (libvirt := views.get(node.name, _UNKNOWN).hypervisor).is_silent
-    )
-    return replace(
-        pacemaker,
-        nodes=tuple(
-            _merge_node(node, views.get(node.name, _UNKNOWN), samples, before.node(node.name))
-            for node in pacemaker.nodes
-        ),
-        vms=tuple([each.merged for each in cache.vms.values()]),
-        migrations=tuple(
-            track_passes(
-                before.migration(m.vm),
-                _merge_migration(m, cache.vms[m.vm].merged, samples, progress.get(m.vm)),
-            )
-            for m in pacemaker.migrations
-        ),
-        stale=((silence,) if silence is not None else ()) + stale,
-    )
 
 
 def _merge_node(
     node: Node, view: NodeSample, samples: Mapping[str, Sample], previous: Node | None
 ) -> Node:
+    """Add libvirt's state, CPU and memory to a node. Return `previous` if nothing has changed."""
     sample = samples.get(node.name)
     merged = replace(
         node,
@@ -159,6 +189,7 @@ def _round_memory(used_bytes: int | None) -> int | None:
 
 
 def _index_domains(samples: Mapping[str, Sample]) -> dict[str, DomainsByNode]:
+    """Group the domains of all nodes by their names."""
     reported: dict[str, list[tuple[str, Domain]]] = defaultdict(list)
     for node, sample in samples.items():
         for name, domain in sample.domains.items():
@@ -176,11 +207,12 @@ def _merge_vm(
     sampled: Collection[str],
     previous: VM | None,
 ) -> MergedVM:
+    """Merge one VM with what libvirt has `reported` of its domain, as an entry of the cache."""
     seen = dict(reported)
     corrected = _correct_stopped(vm, alive, sampled, seen, name)
     domain = seen.get(corrected.node or "")
     merged = replace(
-        _with_libvirt(corrected, sampled, seen, name, previous),
+        _add_domain_facts(corrected, sampled, seen, name, previous),
         description=vm.description or title,
         on_huge_pages=None if backing is None else backing is Backing.HUGE_PAGES,
         resident_bytes=domain.resident_bytes if domain and backing is Backing.ON_DEMAND else None,
@@ -204,23 +236,38 @@ def _correct_stopped(
     """
     if vm.state is not VMState.STOPPED or vm.nodes:
         return vm
-    unmanaged = vm.maintenance or not vm.managed
-    absent = {node for node in alive if vm.history and _is_absent(vm, node)}
-    candidates = [node for node in alive if unmanaged or node not in absent]
-    states = {
-        node: domain.state
-        for node in candidates
-        if name is not None
-        and (domain := seen.get(node)) is not None
-        and domain.state is not DomainState.OFF
-    }
-    running = [node for node, state in states.items() if state is DomainState.RUNNING]
-    places = running or list(states)  # a migration's target has a paused domain
-    if len(places) == 1:
-        return replace(vm, state=VMState.RUNNING, node=places[0])
-    asked = unmanaged or any(operation.pending for operation in vm.history)
-    silent = [n for n in candidates if n not in absent and (name is None or n not in sampled)]
-    return replace(vm, state=VMState.UNKNOWN) if places or (asked and silent) else vm
+    is_unmanaged = vm.maintenance or not vm.managed
+    unproven = _list_unproven_nodes(vm, alive)
+
+    if name is None:
+        has_unchecked_node = bool(unproven)  # Without its name, libvirt proves nothing.
+    else:
+        # An unmanaged guest may have been started by hand, even where Pacemaker saw it stopped.
+        places = _locate_domain(seen, alive if is_unmanaged else unproven)
+        if len(places) == 1:
+            return replace(vm, state=VMState.RUNNING, node=places[0])
+        if places:
+            return replace(vm, state=VMState.UNKNOWN)
+        has_unchecked_node = any(node not in sampled for node in unproven)
+
+    is_in_doubt = is_unmanaged or any(operation.pending for operation in vm.history)
+    if is_in_doubt and has_unchecked_node:
+        return replace(vm, state=VMState.UNKNOWN)
+    return vm
+
+
+def _list_unproven_nodes(vm: VM, nodes: Sequence[str]) -> Sequence[str]:
+    """List the nodes on which Pacemaker's history does not prove that the VM is stopped."""
+    if not vm.history:
+        return nodes
+    return [node for node in nodes if not _is_absent(vm, node)]
+
+
+def _locate_domain(seen: Mapping[str, Domain], nodes: Sequence[str]) -> list[str]:
+    """List those of the nodes on which the domain runs, or else those on which it is not off."""
+    active = [node for node in nodes if node in seen and seen[node].state is not DomainState.OFF]
+    running = [node for node in active if seen[node].state is DomainState.RUNNING]
+    return running or active  # The target of a migration has a paused domain.
 
 
 def _is_absent(vm: VM, node: str) -> bool:
@@ -243,13 +290,14 @@ def _keep_size(vm: VM, previous: VM | None) -> VM:
     return replace(vm, vcpus=previous.vcpus, memory_bytes=memory_bytes)
 
 
-def _with_libvirt(
+def _add_domain_facts(
     vm: VM,
     sampled: Collection[str],
     seen: Mapping[str, Domain],
     name: str | None,
     previous: VM | None,
 ) -> VM:
+    """Add the state, size and load of the domain on the VM's node, or note that it is missing."""
     if vm.node not in sampled:
         return replace(_keep_size(vm, previous), domain=name)
     domain = seen.get(vm.node or "")
@@ -275,6 +323,8 @@ def _with_libvirt(
 
 
 def _merge_state(vm: VM, domain: Domain) -> VMState:
+    """Return Pacemaker's state of the VM, unless libvirt has paused a guest that counts as
+    running."""
     if vm.state is VMState.RUNNING and domain.state is DomainState.PAUSED:
         return VMState.PAUSED
     return vm.state
@@ -283,6 +333,7 @@ def _merge_state(vm: VM, domain: Domain) -> VMState:
 def _merge_migration(
     migration: Migration, vm: VM, samples: Mapping[str, Sample], progress: Progress | None
 ) -> Migration:
+    """Add the statistics of libvirt's job, and the time until the timeout, to a migration."""
     if progress is None:
         return migration
     job = progress.job or Job()
@@ -314,6 +365,7 @@ def _merge_migration(
 
 
 def _judge_preparation(vm: VM, job: Job | None, target: Sample | None) -> Preparation | None:
+    """Return what a migration does before it copies memory; `None` if it copies, or is not seen."""
     if job is not None and job.total_bytes:
         return None
     domain = target.domains.get(vm.domain or vm.id) if target else None
@@ -340,8 +392,8 @@ def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:
 
 
 def _find_changes(before: Collection[T], after: Collection[T]) -> set[T]:
-    """Items that only one of them has. Identical objects are left out first, because they need no
-    comparison."""
+    """Return the items that only one of them has. Identical objects are left out first, because
+    they need no comparison."""
     identical = set(map(id, before)) & set(map(id, after))
     old, new = ({each for each in some if id(each) not in identical} for some in (before, after))
     return old ^ new

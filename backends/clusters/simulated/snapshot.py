@@ -82,7 +82,9 @@ class SnapshotBuilder:
             silence = silence or StaleSource("pacemaker", None, since, "no route to host")
         if silence is not None and self._last is not None:
             # Keep Pacemaker's last state, and add which sources are stale.
-            last = replace(self._last, stale=(silence, *_stale(state)), taken_at=state.now)
+            last = replace(
+                self._last, stale=(silence, *_list_silent_libvirts(state)), taken_at=state.now
+            )
             if not last.shutdown:
                 return last
             nodes = tuple(map(_with_libvirt, last.nodes, self._paint_nodes(state)))
@@ -91,7 +93,7 @@ class SnapshotBuilder:
         apart = {guest.id for guest in guests if guest.apart_from in state.touched}
         for vm in state.touched | apart if self._vms else state.guests:
             if vm in state.guests:
-                self._vms[vm] = vm_of(state, state.guests[vm])
+                self._vms[vm] = build_vm(state, state.guests[vm])
             else:
                 self._vms.pop(vm, None)
         for vm in state.new_loads - state.touched:
@@ -126,7 +128,7 @@ class SnapshotBuilder:
             records=tuple(_records(state, *state.records)),
             shutdown=_shutdown(state),
             power_runs=_list_power_runs(state),
-            stale=tuple(_stale(state)),
+            stale=tuple(_list_silent_libvirts(state)),
             taken_at=state.now,
         )
         self._last = cluster
@@ -143,7 +145,7 @@ class SnapshotBuilder:
             if activity is not None and activity.stage is Stage.MIGRATE_TO and activity.target:
                 memory[activity.target] += state.guests[vm].resident_bytes
         for host in state.hosts.values():
-            node = node_of(state, host, memory[host.name], work[host.name])
+            node = build_node(state, host, memory[host.name], work[host.name])
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node
         return tuple(self._nodes.values())
@@ -166,6 +168,7 @@ def _shutdown(state: State) -> Shutdown:
 
 
 def _records(state: State, *names: str) -> Iterator[Record]:
+    """Yield the records of temporary settings for these names, each as running or abandoned."""
     oldest = time.monotonic() - ABANDONED_AFTER_S
     for name in names:
         for record in _read_records(name, tuple(_frozen_sets(state, name))):
@@ -188,7 +191,8 @@ def _fail_counts(state: State) -> Iterator[FailCount]:
     yield from (FailCount(vm, node, count) for (vm, node), count in counts.items())
 
 
-def _stale(state: State) -> list[StaleSource]:
+def _list_silent_libvirts(state: State) -> list[StaleSource]:
+    """List a stale source for each node whose libvirt does not answer."""
     hypervisors = ((host.name, _hypervisor(host)) for host in state.hosts.values())
     return [
         StaleSource("libvirt", name, hypervisor.since or 0.0, hypervisor.reason or "")
@@ -197,15 +201,15 @@ def _stale(state: State) -> list[StaleSource]:
     ]
 
 
-def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
-    """A node. CPU and memory are known only if its libvirt answers."""
+def build_node(state: State, host: Host, memory_bytes: int, work: int) -> Node:
+    """Build a node. CPU and memory are known only if its libvirt answers."""
     seen = host.alive and host.libvirt_down is None
     percent = min(100, work // host.cpus + _OVERHEAD_PERCENT)
     used = min(host.memory_bytes, memory_bytes + HOST_OVERHEAD_BYTES)
     return Node(
         name=host.name,
         id=host.id,
-        state=_node_state(host),
+        state=_derive_node_state(host),
         is_dc=state.dc == host.name,
         standby=host.stands_by,
         standby_until_reboot=host.standby_until_reboot is True,
@@ -228,6 +232,7 @@ def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
 
 
 def _hypervisor(host: Host) -> LibvirtStatus:
+    """Return whether the node's libvirt answers, or else why not and since when."""
     if not host.alive:
         return LibvirtStatus(HypervisorState.UNKNOWN, "the node does not answer", host.lost_at)
     if host.libvirt_down is not None:
@@ -235,7 +240,8 @@ def _hypervisor(host: Host) -> LibvirtStatus:
     return _LIBVIRT_UP
 
 
-def _node_state(host: Host) -> NodeState:
+def _derive_node_state(host: Host) -> NodeState:
+    """Return the state that Pacemaker would report for the node."""
     if host.unclean:
         return NodeState.UNCLEAN
     if not host.online:
@@ -247,24 +253,31 @@ def _node_state(host: Host) -> NodeState:
     return NodeState.STANDBY if host.stands_by else NodeState.ONLINE
 
 
-def vm_of(state: State, guest: Guest) -> VM:
-    """A VM. Its CPU load is known only if the libvirt of its node answers."""
-    activity = guest.activity
-    node = guest.host
-    moving = activity is not None and activity.kind is ActionKind.MIGRATE
-    if activity is not None and moving:
-        node = activity.source
+def build_vm(state: State, guest: Guest) -> VM:
+    """Build a VM. Its CPU load is known only if the libvirt of its node answers."""
+    node = _find_reported_node(guest)
     host = state.hosts[node] if node is not None else None
-    seen = host is not None and host.alive and host.libvirt_down is None
-    own = {"maintenance", "is-managed"} - guest.inherited
-    recorded = _vm_state(guest, host)
-    is_missing = seen and guest.has_died and recorded in _AT_REST
+    libvirt_answers = host is not None and host.alive and host.libvirt_down is None
+
+    vm_state = _derive_vm_state(guest, host)
+    is_missing = libvirt_answers and guest.has_died and vm_state in _AT_REST
+    if is_missing and vm_state is VMState.RUNNING:
+        vm_state = VMState.UNKNOWN  # Pacemaker's monitor has not noticed it yet.
+
+    vcpus = memory_bytes = resident_bytes = cpu_percent = None
+    if host is not None:
+        vcpus, memory_bytes = guest.vcpus, guest.memory_bytes
+    if libvirt_answers:
+        cpu_percent = float(guest.cpu_percent)
+        if guest.untouched_bytes:
+            resident_bytes = guest.resident_bytes
+
     return VM(
         id=guest.id,
-        state=VMState.UNKNOWN if is_missing and recorded is VMState.RUNNING else recorded,
+        state=vm_state,
         missing=is_missing,
         stickiness=state.stickiness,
-        pause_reason=guest.pause_reason if recorded is VMState.PAUSED else None,
+        pause_reason=guest.pause_reason if vm_state is VMState.PAUSED else None,
         domain=guest.domain,
         node=node,
         nodes=_nodes(guest, node),
@@ -273,59 +286,111 @@ def vm_of(state: State, guest: Guest) -> VM:
         managed=guest.managed,
         failed=guest.failed,
         maintenance=guest.maintenance,
-        own_maintenance=guest.maintenance_spelling
-        if "maintenance" in own and guest.maintenance
-        else None,
+        own_maintenance=_get_own_maintenance(guest),
         target_role=guest.target_role,
         own_target_role=guest.target_role,
-        own_managed="false" if "is-managed" in own and not guest.managed else None,
+        own_managed=_get_own_managed(guest),
         group=guest.group,
         description=guest.description,
         tags=guest.tags,
-        vcpus=guest.vcpus if host is not None else None,
-        memory_bytes=guest.memory_bytes if host is not None else None,
-        resident_bytes=guest.resident_bytes if seen and guest.untouched_bytes else None,
-        cpu_percent=float(guest.cpu_percent) if seen else None,
-        constraints=tuple(_constraint(state, c) for c in state.constraints if c.vm == guest.id),
+        vcpus=vcpus,
+        memory_bytes=memory_bytes,
+        resident_bytes=resident_bytes,
+        cpu_percent=cpu_percent,
+        constraints=_list_constraints(state, guest),
         migrate_to_timeout_s=guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_from_timeout_s=guest.migrate_from_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_to_on_fail=guest.on_fail or "restart",
         migrate_from_on_fail=guest.migrate_from_on_fail or "restart",
         stop_on_fail=guest.stop_on_fail or "fence",
         migrate_to_op_id=guest.operation_id("migrate_to"),
-        shutdown_limit_s=shutdown_limit_s(
-            {} if guest.stop_timeout_s is None else {"timeout": f"{guest.stop_timeout_s:g}s"},
-            guest.parameters,
-        ),
+        shutdown_limit_s=_compute_shutdown_limit_s(guest),
         migration_speed_bytes_per_s=guest.migration_speed_bytes_per_s,
-        settings=_settings(
-            _operation(guest, "migrate_to", guest.migrate_to_timeout_s or guest.on_fail),
-            _operation(
-                guest, "migrate_from", guest.migrate_from_timeout_s or guest.migrate_from_on_fail
-            ),
-            guest.sent_parameters.get("migration_downtime"),
-            None if guest.tuning else guest.sent_parameters.get("migrate_options", ""),
-            any(s.name == "on-fail" for r in _records(state, guest.id) for s in r.settings),
-            () if guest.is_probed else tuple(state.hosts),
-            checksum_of(guest.parameters),
-        ),
-        found_on=tuple(n for n in guest.found_on if state.hosts[n].libvirt_down is None),
+        settings=_build_settings(state, guest),
+        found_on=_list_sightings(state, guest),
         history=tuple(guest.history.values()),
-        obstacles=tuple(_obstacles(state, guest)),
+        obstacles=tuple(_find_obstacles(state, guest)),
     )
 
 
+def _find_reported_node(guest: Guest) -> str | None:
+    """Return the node on which the VM is shown. Until a migration has ended, that is its source."""
+    activity = guest.activity
+    if activity is not None and activity.kind is ActionKind.MIGRATE:
+        return activity.source
+    return guest.host
+
+
+def _get_own_maintenance(guest: Guest) -> str | None:
+    """Return the value of `maintenance`, if it is turned on at the VM itself."""
+    if guest.maintenance and "maintenance" not in guest.inherited:
+        return guest.maintenance_spelling
+    return None
+
+
+def _get_own_managed(guest: Guest) -> str | None:
+    """Return the value of `is-managed`, if it is turned off at the VM itself."""
+    if not guest.managed and "is-managed" not in guest.inherited:
+        return "false"
+    return None
+
+
+def _list_constraints(state: State, guest: Guest) -> tuple[Constraint, ...]:
+    """List the location constraints of the VM."""
+    return tuple(
+        [_build_constraint(state, each) for each in state.constraints if each.vm == guest.id]
+    )
+
+
+def _list_sightings(state: State, guest: Guest) -> tuple[str, ...]:
+    """List the nodes whose libvirt shows the guest where Pacemaker does not expect it."""
+    return tuple([node for node in guest.found_on if state.hosts[node].libvirt_down is None])
+
+
+def _compute_shutdown_limit_s(guest: Guest) -> float | None:
+    """Return how long the guest may take to shut down before its power is cut."""
+    stop = {} if guest.stop_timeout_s is None else {"timeout": f"{guest.stop_timeout_s:g}s"}
+    return shutdown_limit_s(stop, guest.parameters)
+
+
+def _build_settings(state: State, guest: Guest) -> VMSettings:
+    """Build the settings of the VM that a move reads or changes."""
+    has_migrate_to = guest.migrate_to_timeout_s or guest.on_fail
+    has_migrate_from = guest.migrate_from_timeout_s or guest.migrate_from_on_fail
+    options = None if guest.tuning else guest.sent_parameters.get("migrate_options", "")
+    unprobed_nodes = () if guest.is_probed else tuple(state.hosts)
+    return _intern_settings(
+        _identify_operation(guest, "migrate_to", has_migrate_to),
+        _identify_operation(guest, "migrate_from", has_migrate_from),
+        guest.sent_parameters.get("migration_downtime"),
+        options,
+        _has_temporary_on_fail(state, guest),
+        unprobed_nodes,
+        checksum_of(guest.parameters),
+    )
+
+
+def _has_temporary_on_fail(state: State, guest: Guest) -> bool:
+    """Return whether a record says that vmferry has set the VM's `on-fail`."""
+    for record in _records(state, guest.id):
+        if any(setting.name == "on-fail" for setting in record.settings):
+            return True
+    return False
+
+
 def _with_load(vm: VM, percent: int) -> VM:
+    """Return the VM with a new CPU load, unless its load is not known."""
     return vm if vm.cpu_percent is None else replace(vm, cpu_percent=float(percent))
 
 
-def _operation(guest: Guest, name: str, is_configured: object) -> Options:
+def _identify_operation(guest: Guest, name: str, is_configured: object) -> Options:
+    """Return the attributes that address an operation, or create it if it is not configured."""
     identity = (("id", guest.operation_id(name)),)
     return identity if is_configured else (*identity, ("name", name), ("interval", "0s"))
 
 
 @cache
-def _settings(
+def _intern_settings(
     migrate_to: Options,
     migrate_from: Options,
     downtime: str | None,
@@ -334,6 +399,7 @@ def _settings(
     unprobed_nodes: tuple[str, ...],
     parameters_checksum: int,
 ) -> VMSettings:
+    """Return the same `VMSettings` object for the same values."""
     return VMSettings(
         migrate_to=migrate_to,
         migrate_from=migrate_from,
@@ -345,23 +411,26 @@ def _settings(
     )
 
 
-def _obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:
-    """The node of the VM that it is kept apart from, with the text of a real cluster."""
+def _find_obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:
+    """Yield the node of the VM that it is kept apart from, with the text of a real cluster."""
     other = state.guests.get(guest.apart_from or "")
     if other is not None and other.host is not None:
         text = f"anti-colocated with {other.id}, which runs there (with-{guest.id})"
         yield Obstacle(other.host, text)
 
 
-def _constraint(state: State, location: Location) -> Constraint:
+def _build_constraint(state: State, location: Location) -> Constraint:
+    """Build a constraint, and note whether its node has left the cluster."""
     return replace(location.shown, node_left=location.node not in state.hosts)
 
 
 def _is_pending(guest: Guest) -> bool:
+    """Return whether an operation of the VM has begun and not ended."""
     return any(operation.pending for operation in guest.history.values())
 
 
 def _nodes(guest: Guest, node: str | None) -> tuple[str, ...]:
+    """List the nodes on which Pacemaker has the VM active, `node` first."""
     if node is None:
         return ()
     activity = guest.activity
@@ -371,7 +440,8 @@ def _nodes(guest: Guest, node: str | None) -> tuple[str, ...]:
     return (node,) if second is None or second == node else (node, second)
 
 
-def _vm_state(guest: Guest, host: Host | None) -> VMState:
+def _derive_vm_state(guest: Guest, host: Host | None) -> VMState:
+    """Return the state of a VM on this host; without a host, it is stopped."""
     if host is None:
         return VMState.STOPPED
     if not host.alive:
@@ -391,7 +461,7 @@ def _vm_state(guest: Guest, host: Host | None) -> VMState:
 
 
 def migration_of(state: State, guest: Guest) -> Migration | None:
-    """The migration under way, from Pacemaker's history and libvirt's job statistics."""
+    """Build the migration under way, from Pacemaker's history and libvirt's job statistics."""
     activity = guest.activity
     if activity is None or activity.kind is not ActionKind.MIGRATE or activity.source is None:
         return None

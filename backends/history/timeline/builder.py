@@ -84,48 +84,92 @@ def ungrouped_timeline(
     ends: Ends = MappingProxyType({}),
     logged: Sequence[LoggedTime] = (),
 ) -> UngroupedTimeline:
-    """The events between the first and the last of these inputs. `ends`: by VM, when its guest
-    ended."""
-    all_inputs, inputs = inputs, of_the_cluster(inputs)
+    """Collect the events between the first and the last of these inputs. `ends`: by VM, when its
+    guest ended."""
+    all_inputs = inputs
+    inputs = of_the_cluster(all_inputs)
     if not inputs:
         return UngroupedTimeline()
     decided = [each.at for each in inputs]
-    changed = [UngroupedEntry(each, 0) for each in _found(inputs[0])]
-    for number, pair in enumerate(pairwise(inputs), 1):
-        changed += [UngroupedEntry(change.entry, number, change) for change in changes(*pair)]
-    lost = [each.entry for each in changed]
-    ended = [
-        replace(entry, at=_not_before(entry.at, _decided_for(entry, lost, decided)))
-        for entry in fencings
-    ]
-    told = [each for each in ended if _begins(each, inputs[0]) <= each.at <= inputs[-1].at]
-    known = {entry.node for entry in told if entry.kind == FENCED}
-    freed = [*decided, *(entry.at for entry in told if entry.kind == FENCED)]
-    noted = [
-        replace(each, entry=_mark_cut_off(each.entry, all_inputs))
-        for each in changed
-        if each.entry.kind != FENCED or each.entry.node not in known
-    ]
-    noted += [UngroupedEntry(each, _shown_in(each.at, decided)) for each in told]
-    noted += [_dated(each, freed, decided) for each in vm_events(inputs)]
-    noted += [_dated(each, freed, decided, quiet=True) for each in other_failures(inputs)]
-    noted += _by_time(inputs, [each.entry.at for each in noted if each.entry.vm is not None])
-    entries = [each.entry for each in noted]
-    noted += [
-        UngroupedEntry(_after_its_node(each, entries), len(inputs) - 1) for each in vms_down(inputs)
-    ]
-    noted = _failures_first(sorted(noted, key=lambda each: each.entry.at))
+    changed = _list_changes(inputs)
+    fencings = _date_fencings(fencings, changed, inputs)
+
+    noted = _drop_repeated_fencings(changed, fencings)
+    noted = [replace(each, entry=_mark_cut_off(each.entry, all_inputs)) for each in noted]
+    noted += [UngroupedEntry(each, _find_input_showing(each.at, decided)) for each in fencings]
+    noted += _list_operations(inputs, fencings, decided)
+
+    # These two are dated by the events above.
+    noted += _note_passing_time(
+        inputs, [each.entry.at for each in noted if each.entry.vm is not None]
+    )
+    noted += _list_vms_left_down(inputs, noted)
+
+    noted = _put_failures_first(sorted(noted, key=lambda each: each.entry.at))
     entries = with_outages([each.entry for each in noted], inputs, ends, logged)
     both = zip(noted, entries, strict=True)
     return UngroupedTimeline(tuple(replace(each, entry=entry) for each, entry in both), inputs)
 
 
-def _by_time(
+def _list_changes(inputs: Sequence[TransitionInput]) -> list[UngroupedEntry]:
+    """List the nodes that were lost at the outset, and what changed from each input to the next."""
+    changed = [UngroupedEntry(each, 0) for each in _find_already_lost(inputs[0])]
+    for number, (before, after) in enumerate(pairwise(inputs), 1):
+        for change in changes(before, after):
+            changed.append(UngroupedEntry(change.entry, number, change))
+    return changed
+
+
+def _date_fencings(
+    fencings: Sequence[Entry], changed: Sequence[UngroupedEntry], inputs: Sequence[TransitionInput]
+) -> list[Entry]:
+    """Date each fencing no earlier than its decision, and return those that belong to the span."""
+    decided = [each.at for each in inputs]
+    entries = [each.entry for each in changed]
+    dated = []
+    for fencing in fencings:
+        at = _not_before(fencing.at, _list_decision_times(fencing, entries, decided))
+        if _find_earliest_time(fencing, inputs[0]) <= at <= inputs[-1].at:
+            dated.append(replace(fencing, at=at))
+    return dated
+
+
+def _drop_repeated_fencings(
+    changed: Sequence[UngroupedEntry], fencings: Sequence[Entry]
+) -> list[UngroupedEntry]:
+    """Leave out the fencings that the inputs show, for nodes that the fencing history has too."""
+    fenced = {entry.node for entry in fencings if entry.kind == FENCED}
+    return [each for each in changed if each.entry.kind != FENCED or each.entry.node not in fenced]
+
+
+def _list_operations(
+    inputs: Sequence[TransitionInput], fencings: Sequence[Entry], decided: Sequence[float]
+) -> list[UngroupedEntry]:
+    """List the operations of VMs and the failures of other resources, with their exact times."""
+    # A start waits for its decision, and perhaps for a fencing.
+    freed = [*decided, *(entry.at for entry in fencings if entry.kind == FENCED)]
+    operations = [_date_operation(each, freed, decided) for each in vm_events(inputs)]
+    operations += [
+        _date_operation(each, freed, decided, quiet=True) for each in other_failures(inputs)
+    ]
+    return operations
+
+
+def _list_vms_left_down(
+    inputs: Sequence[TransitionInput], noted: Sequence[UngroupedEntry]
+) -> list[UngroupedEntry]:
+    """List an event for each VM that went down with its node, and has not run since."""
+    entries = [each.entry for each in noted]
+    last = len(inputs) - 1
+    return [UngroupedEntry(_date_after_node_loss(each, entries), last) for each in vms_down(inputs)]
+
+
+def _note_passing_time(
     inputs: Sequence[TransitionInput], events: Sequence[float]
 ) -> Iterator[UngroupedEntry]:
-    """For each input whose configuration depends on the time: that time has passed. An input that
-    has not changed otherwise is not recorded again, so the decision may have come earlier: with any
-    event since the previous input."""
+    """Note that time has passed, for each input whose configuration depends on the time. An input
+    that has not changed otherwise is not recorded again, so the decision may have come earlier:
+    with any event since the previous input."""
     for number, (before, after) in enumerate(pairwise(inputs), 1):
         rules = rules_on_time(before)
         if rules:
@@ -134,16 +178,17 @@ def _by_time(
                 yield UngroupedEntry(entry, number, Change(entry, quiet=True))
 
 
-def _shown_in(at: float, decided: Sequence[float]) -> int:
+def _find_input_showing(at: float, decided: Sequence[float]) -> int:
+    """Return the index of the first input at or after a moment, or else that of the last."""
     later = (number for number, each in enumerate(decided) if each >= at)
     return next(later, len(decided) - 1)
 
 
-def _dated(
+def _date_operation(
     each: VMEvent, freed: Sequence[float], decided: Sequence[float], *, quiet: bool = False
 ) -> UngroupedEntry:
-    """An event with its exact time: a start not before what it waited for, and a failure when it
-    was known, which is the end of the operation."""
+    """Return an event with its exact time: a start not before what it waited for, and a failure
+    when it was known, which is the end of the operation."""
     entry, failed = each.entry, each.entry.severity is Severity.BAD
     at = entry.at
     if entry.kind == "migrated":
@@ -159,7 +204,7 @@ def _dated(
     return UngroupedEntry(entry, each.number, Change(entry, parts, quiet=quiet), each.failed)
 
 
-def _failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:
+def _put_failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:
     """If a failure and its consequence have the same time, put the failure first. The decision that
     learns of a failure also bans the VM from the node, or fences a node that could not stop it."""
     for late in [each for each in noted if each.entry.kind in (BARRED, LOST)]:
@@ -172,9 +217,9 @@ def _failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:
     return noted
 
 
-def _found(first: TransitionInput) -> Iterator[Entry]:
-    """The nodes that were lost before the first input. The DC that knew how that began may have
-    been lost itself."""
+def _find_already_lost(first: TransitionInput) -> Iterator[Entry]:
+    """Yield the nodes that were lost before the first input. The DC that knew how that began may
+    have been lost itself."""
     for name, state in first.nodes.items():
         if state is NodeState.UNCLEAN:
             failed_stop = any(
@@ -196,22 +241,24 @@ def _mark_cut_off(entry: Entry, inputs: Sequence[TransitionInput]) -> Entry:
     return replace(entry, text=f"{entry.text}; it was cut off: {reason}", reason=reason)
 
 
-def _begins(fencing: Entry, first: TransitionInput) -> float:
-    """From when on a fencing belongs to the timeline. If its node is already gone in the first
-    input, this is earlier than that input."""
+def _find_earliest_time(fencing: Entry, first: TransitionInput) -> float:
+    """Return from when on a fencing belongs to the timeline. If its node is already gone in the
+    first input, this is earlier than that input."""
     gone = first.nodes.get(fencing.node or "") in GONE
     return first.at - LATELY_S if gone else first.at
 
 
-def _after_its_node(down: Entry, entries: Iterable[Entry]) -> Entry:
+def _date_after_node_loss(down: Entry, entries: Iterable[Entry]) -> Entry:
     """Date a VM's end no earlier than the fencing of its node, or the failure of that. Only then is
     the VM down for good."""
     ends = [each.at for each in entries if each.node == down.node and each.vm is None]
     return replace(down, at=max([down.at, *ends]))
 
 
-def _decided_for(fencing: Entry, changed: Iterable[Entry], decided: Iterable[float]) -> list[float]:
-    """The times at which a fencing may have been decided.
+def _list_decision_times(
+    fencing: Entry, changed: Iterable[Entry], decided: Iterable[float]
+) -> list[float]:
+    """List the times at which a fencing may have been decided.
 
     Pacemaker 3.0 records fencings with fractions of a second. Such a fencing can only follow the
     loss of its own node, which may have been recorded later than the fencing.
@@ -237,14 +284,15 @@ def worst_first(entries: Iterable[Entry]) -> list[Entry]:
 
 
 def most_severe(effects: Iterable[Entry], most: int) -> list[Entry]:
-    """The effects that a summary shows, sorted by time."""
+    """Return the effects that a summary shows, sorted by time."""
     return sorted(sorted(effects, key=_severity_rank)[:most], key=lambda entry: entry.at)
 
 
 def _severity_rank(entry: Entry) -> tuple[bool, int]:
+    """Return a sort key that puts unwanted outages first, and then the worst events."""
     return not unwanted_outages(entry), -list(Severity).index(entry.worst)
 
 
 def unwanted_outages(entry: Entry) -> tuple[Outage, ...]:
-    """The outages in an event and its effects, without those that somebody asked for."""
+    """Return the outages in an event and its effects, without those that somebody asked for."""
     return tuple(each for each in outages([entry]) if not each.wanted)

@@ -41,8 +41,8 @@ def with_outages(
     ends: Ends,
     logged: Sequence[LoggedTime],
 ) -> list[Entry]:
-    """The same entries, those that belong to an outage with it. `entries`: sorted by time, without
-    effects. `ends`: by VM, when its guest ended, as far as libvirt logged it."""
+    """Return the same entries, those that belong to an outage with it. `entries`: sorted by time,
+    without effects. `ends`: by VM, when its guest ended, as far as libvirt logged it."""
     told = list(entries)
     vms = dict.fromkeys(each.vm for each in entries if each.vm)
     nodes = [number for number, each in enumerate(entries) if each.kind in _LOSES]
@@ -52,17 +52,17 @@ def with_outages(
             own[each.vm].append(number)
     for vm, numbers in own.items():
         guest = _Guest(vm, inputs)
-        for down in guest.live([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
+        for down in guest.find_outages([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
             end = end_of(down.outage, ends.get(vm, ()), guest.up_since(down.outage))
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
-                told[number] = _part_of(told[number], outage, end, restarts=restarts)
+                told[number] = _attach_outage(told[number], outage, end, restarts=restarts)
     return told
 
 
-def _part_of(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bool) -> Entry:
-    """The entry with its outage. A start after an unwanted outage is a reboot: at least a
+def _attach_outage(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bool) -> Entry:
+    """Return the entry with its outage. A start after an unwanted outage is a reboot: at least a
     warning. `end`: how the guest ended."""
     if entry.vm is None:
         return entry
@@ -96,6 +96,7 @@ class _Down:
     outage: Outage
     numbers: list[int]
     restarts: int | None = None
+    """The index of the start that was a restart on the same node."""
 
 
 @dataclass(slots=True)
@@ -105,96 +106,127 @@ class _Guest:
     vm: str
     inputs: Sequence[TransitionInput]
 
-    def live(self, events: Iterable[tuple[int, Entry]]) -> Iterator[_Down]:
+    def find_outages(self, events: Iterable[tuple[int, Entry]]) -> Iterator[_Down]:
+        """Yield the guest's outages. `events`: those of the VM and the losses of all nodes, sorted
+        by time, each with its index in the timeline."""
         down: _Down | None = None
         place = next(iter(active_on(self.inputs[0], self.vm)), None) if self.inputs else None
         for number, entry in events:
-            if entry.vm is None:
+            is_loss_of_node = entry.vm is None
+            if is_loss_of_node:
                 if entry.node == place and down is None:
-                    down = self._begin(OutageKind.LOST, place, entry.at)
-                continue
-            kind = entry.kind
-            if kind in _MOVES:
+                    down = self._begin_outage(OutageKind.LOST, place, entry.at)
+            elif entry.kind in _MOVES:
                 place = entry.target
-            elif kind == _STOPPED or _was_found_dead(entry):
-                if down is None:
-                    how = OutageKind.STOPPED if kind == _STOPPED else OutageKind.ENDED
-                    down = self._begin(how, entry.node, entry.at)
-                down.numbers.append(number)
-            elif kind == "started":
-                before = self._before(entry.at)
-                was_on = self._place(before, place) if before is not None else None
-                if down is None and before is not None and was_on is not None:
-                    down = self._begin(OutageKind.REBOOTED, was_on, before.at)
-                    down.restarts = number if was_on == entry.node else None
+            elif entry.kind == "started":
+                down = down or self._infer_reboot(number, entry, place)
                 if down is not None:
                     down.numbers.append(number)
-                    yield self._over(down, entry)
+                    yield self._end_outage(down, entry)
                 place, down = entry.target, None
-            elif kind in _START_FAILED and down is None:
-                before = self._before(entry.at)
-                was_on = self._place(before, place) if before is not None else None
-                if before is not None and was_on is not None:
-                    down = self._begin(OutageKind.STOPPED, was_on, before.at)
+            elif _shows_guest_down(entry):
+                down = down or self._begin_from_event(entry, place)
+                if down is not None:
                     down.numbers.append(number)
-            elif down is not None and (kind == "vm-down" or kind in _START_FAILED):
-                down.numbers.append(number)
         if down is not None:
-            yield down
+            yield down  # It has not come back.
+
+    def _begin_from_event(self, entry: Entry, place: str | None) -> _Down | None:
+        """Begin the outage of which this event is the first sign; `None` if the event does not show
+        that the guest ran before."""
+        if entry.kind == _STOPPED:
+            return self._begin_outage(OutageKind.STOPPED, entry.node, entry.at)
+        if _was_found_dead(entry):
+            return self._begin_outage(OutageKind.ENDED, entry.node, entry.at)
+        if entry.kind in _START_FAILED:
+            return self._infer_stop(OutageKind.STOPPED, entry, place)
+        return None
+
+    def _infer_reboot(self, number: int, start: Entry, place: str | None) -> _Down | None:
+        """Return the outage before a successful start for which no stop is recorded, if any."""
+        down = self._infer_stop(OutageKind.REBOOTED, start, place)
+        if down is not None and down.outage.node == start.node:
+            down.restarts = number
+        return down
+
+    def _infer_stop(self, kind: OutageKind, start: Entry, place: str | None) -> _Down | None:
+        """Begin an outage at the decision for a start, if the VM still ran then."""
+        decision = self._find_input_before(start.at)
+        if decision is None:
+            return None
+        node = self._locate_vm(decision, place)
+        if node is None:
+            return None
+        return self._begin_outage(kind, node, decision.at)
 
     def up_since(self, outage: Outage) -> float | None:
-        """Since when Pacemaker had known that the guest runs on that node."""
-        before = self._before(outage.began)
+        """Return since when Pacemaker had known that the guest runs on that node."""
+        before = self._find_input_before(outage.began)
         history = before.cib.history.get(self.vm, ()) if before is not None else ()
         own = (each for each in history if each.node == outage.node and each.succeeded)
         ups = (e.at + e.exec_ms / 1000 for e in own if e.at is not None and e.task in _UP)
         return max(ups, default=None)
 
-    def _begin(self, kind: OutageKind, node: str | None, at: float) -> _Down:
-        before = self._before(at + _SLACK_S)
+    def _begin_outage(self, kind: OutageKind, node: str | None, at: float) -> _Down:
+        """Begin an outage. It is wanted if the VM's target role was Stopped at that time."""
+        before = self._find_input_before(at + _SLACK_S)
         vm = next((each for each in before.cib.vms if each.id == self.vm), None) if before else None
         wanted = vm is not None and (vm.target_role or "").casefold() == _STOPPED
         return _Down(Outage(self.vm, node, kind, at, wanted=wanted), [])
 
-    def _over(self, down: _Down, start: Entry) -> _Down:
+    def _end_outage(self, down: _Down, start: Entry) -> _Down:
+        """End an outage with a start. A stop that nobody wanted then counts as a reboot."""
         kind = down.outage.kind
         if kind is OutageKind.STOPPED and not down.outage.wanted:
             kind = OutageKind.REBOOTED
         ended = start.at + (start.took_s or 0.0)
         return replace(down, outage=replace(down.outage, kind=kind, ended=ended))
 
-    def _place(self, then: TransitionInput, known: str | None) -> str | None:
-        """Where the VM ran in an input. `known`: according to its events; it counts if the VM has
-        failed there, and not if its history was deleted."""
+    def _locate_vm(self, then: TransitionInput, known: str | None) -> str | None:
+        """Return where the VM ran in an input. `known`: according to its events; it counts if the
+        VM has failed there, and not if its history was deleted."""
         has_history = any(each.node == known for each in then.cib.history.get(self.vm, ()))
         return next(iter(active_on(then, self.vm)), known if has_history else None)
 
-    def _before(self, at: float) -> TransitionInput | None:
-        """The last input up to a moment."""
+    def _find_input_before(self, at: float) -> TransitionInput | None:
+        """Return the last input up to a moment."""
         number = bisect_right(self.inputs, at, key=lambda each: each.at)
         return self.inputs[number - 1] if number else None
 
 
+def _shows_guest_down(entry: Entry) -> bool:
+    """Return whether the guest does not run after this event of its VM."""
+    return entry.kind in (_STOPPED, "vm-down", *_START_FAILED) or _was_found_dead(entry)
+
+
 def _was_found_dead(entry: Entry) -> bool:
-    """Whether a monitor found that the guest had ended, without Pacemaker's doing."""
+    """Return whether a monitor found that the guest had ended, without Pacemaker's doing."""
     return entry.kind == "monitor-failed" and (entry.reason or "").startswith(DID_NOT_RUN)
 
 
 def exact(
     outage: Outage, end: GuestEnd | None, logged: Sequence[LoggedTime], of_nodes: Sequence[Entry]
 ) -> Outage:
-    """`end`: that of the guest, as libvirt logged it. `of_nodes`: losses and fencings."""
+    """Correct the times of an outage from the logs. `end`: that of the guest, as libvirt logged it.
+    `of_nodes`: losses and fencings."""
     if outage.ended is not None:
-        outage = replace(outage, ended=_nearest(Logged.STARTED, outage.vm, outage.ended, logged))
+        outage = replace(
+            outage, ended=_find_logged_time(Logged.STARTED, outage.vm, outage.ended, logged)
+        )
     if end is not None:
         return replace(outage, began=end.at, recorded=outage.began)
-    return _with_node(outage, logged, of_nodes) if outage.kind is OutageKind.LOST else outage
+    return (
+        _date_by_node_loss(outage, logged, of_nodes) if outage.kind is OutageKind.LOST else outage
+    )
 
 
-def _with_node(outage: Outage, logged: Sequence[LoggedTime], of_nodes: Sequence[Entry]) -> Outage:
-    """A node died when corosync's token last came round. If the node missed the token too, it was
-    only cut off, and its guests ran until it was fenced."""
-    noticed, fenced = outage.began, _fenced(outage, logged, of_nodes)
+def _date_by_node_loss(
+    outage: Outage, logged: Sequence[LoggedTime], of_nodes: Sequence[Entry]
+) -> Outage:
+    """Correct the beginning of an outage that a lost node caused. A node died when corosync's token
+    last came round. If the node missed the token too, it was only cut off, and its guests ran until
+    it was fenced."""
+    noticed, fenced = outage.began, _find_fencing_time(outage, logged, of_nodes)
     earlier = [e.at for e in of_nodes if e.node == outage.node and e.at < noticed - _SAME_S]
     since = max([noticed - NOTICED_S, *earlier])
     tokens = [e for e in logged if e.what is Logged.LAST_TOKEN and e.at > since]
@@ -209,21 +241,24 @@ def _with_node(outage: Outage, logged: Sequence[LoggedTime], of_nodes: Sequence[
 
 
 def _was_missed(outage: Outage, of_nodes: Sequence[Entry]) -> bool:
-    """Whether the node was lost first, and not fenced as a member of the cluster."""
+    """Return whether the node was lost first, and not fenced as a member of the cluster."""
     return any((e.kind, e.node, e.at) == (LOST, outage.node, outage.began) for e in of_nodes)
 
 
-def _fenced(
+def _find_fencing_time(
     outage: Outage, logged: Sequence[LoggedTime], of_nodes: Sequence[Entry]
 ) -> float | None:
+    """Return when the guest's node was fenced during the outage, if it was."""
     for each in of_nodes:
         during = outage.began <= each.at <= (outage.ended or each.at)
         if during and (each.kind, each.node) == (FENCED, outage.node):
-            return _nearest(Logged.FENCED, outage.node, each.at, logged)
+            return _find_logged_time(Logged.FENCED, outage.node, each.at, logged)
     return None
 
 
-def _nearest(what: Logged, name: str | None, at: float, logged: Sequence[LoggedTime]) -> float:
-    """When an event was logged that is recorded for `at`; `at` itself if it was not."""
+def _find_logged_time(
+    what: Logged, name: str | None, at: float, logged: Sequence[LoggedTime]
+) -> float:
+    """Return when an event was logged that is recorded for `at`; `at` itself if it was not."""
     own = (e.at for e in logged if e.name == name and e.what is what and abs(e.at - at) <= _SAME_S)
     return min(own, key=lambda each: abs(each - at), default=at)

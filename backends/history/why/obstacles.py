@@ -31,10 +31,10 @@ _OF_NODES = {
 
 
 def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
-    """What kept the VM from each node, as far as the input says."""
+    """Return what kept the VM from each node, as far as the input says."""
     found = [
         each
-        for each in then.cib.obstacles.of(vm, _places(then))
+        for each in then.cib.obstacles.of(vm, _locate_resources(then))
         if then.nodes.get(each.node) is not NodeState.OFFLINE
     ]
     found += [
@@ -49,8 +49,8 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
     return tuple(dict.fromkeys(found))
 
 
-def _places(then: TransitionInput) -> dict[str, tuple[str, ...]]:
-    """Where each resource was active, with all instances of a clone under its name."""
+def _locate_resources(then: TransitionInput) -> dict[str, tuple[str, ...]]:
+    """Return where each resource was active, with all instances of a clone under its name."""
     found: dict[str, tuple[str, ...]] = {}
     for instance in then.cib.history:
         name = instance.partition(":")[0]
@@ -59,33 +59,34 @@ def _places(then: TransitionInput) -> dict[str, tuple[str, ...]]:
 
 
 def stopped_needs(vm: str, then: TransitionInput) -> tuple[str, ...]:
-    """The resources whose target role is Stopped, and without which the VM cannot run. For a group
-    or clone that has this role, its name."""
+    """List the resources whose target role is Stopped, and without which the VM cannot run. For a
+    group or clone that has this role, its name."""
     if _ROLE not in then.text:
         return ()
     root = parse(then.text, "a recorded input")
     own = next((each for each in then.cib.vms if each.id == vm), None)
-    needed = {*(own.after if own is not None else ()), *_together_with(vm, then)}
-    needed |= set(_started_before({vm, *needed}, root))
+    needed = {*(own.after if own is not None else ()), *_find_colocated(vm, then)}
+    needed |= set(_find_started_before({vm, *needed}, root))
     configured = ResolvedConfig(root, Clock(then.at))
     return tuple(
         dict.fromkeys(
-            _stopped(each)
+            _find_role_owner(each)
             for each in configured.primitives()
             if each.id in needed and each.meta().get("target-role", "").casefold() == _STOPPED
         )
     )
 
 
-def _stopped(primitive: Primitive) -> str:
-    """Where the target role of a resource is set."""
+def _find_role_owner(primitive: Primitive) -> str:
+    """Return the resource, group or clone on which the target role of a primitive is set."""
     above = (each for each in primitive.parents if each.find(_SET_ROLE) is not None)
     own = primitive.own.find(_SET_ROLE) is not None
     return primitive.id if own else next((e.get("id", "") for e in above), primitive.id)
 
 
-def _together_with(vm: str, then: TransitionInput) -> set[str]:
-    """The resources that must run on the same node as the VM, also because others need them."""
+def _find_colocated(vm: str, then: TransitionInput) -> set[str]:
+    """Return the resources that must run on the same node as the VM, also because others need
+    them."""
     found, left = {vm}, [vm]
     while left:
         colocations = then.cib.obstacles.colocations_by_vm.get(left.pop(), ())
@@ -95,8 +96,8 @@ def _together_with(vm: str, then: TransitionInput) -> set[str]:
     return found - {vm}
 
 
-def _started_before(names: set[str], root: etree._Element) -> Iterator[str]:
-    """The resources that mandatory orders put before one of these."""
+def _find_started_before(names: set[str], root: etree._Element) -> Iterator[str]:
+    """Yield the resources that mandatory orders put before one of these."""
     members = members_of(root)
     for order in root.iterfind("configuration/constraints/rsc_order[@first]"):
         is_mandatory = order.get("kind", "Mandatory") == "Mandatory" and order.get("score") != "0"
@@ -105,7 +106,7 @@ def _started_before(names: set[str], root: etree._Element) -> Iterator[str]:
 
 
 def in_words(barriers: Sequence[Obstacle]) -> str:
-    """Such as `bravo, charlie: it was in standby`."""
+    """Describe obstacles, grouped by reason, such as `bravo, charlie: it was in standby`."""
     nodes: dict[str, list[str]] = {}
     for each in barriers:
         nodes.setdefault(each.reason, []).append(each.node)
@@ -113,51 +114,87 @@ def in_words(barriers: Sequence[Obstacle]) -> str:
 
 
 def remainders(vm: str, chain: Sequence[Entry], newest: TransitionInput) -> tuple[Remainder, ...]:
-    """What of the causes still stands, according to the newest input, and what removes it."""
-    return tuple(_remainders(vm, chain, newest))
+    """Return the causes that still apply in the newest input, each with what removes it."""
+    return tuple(_find_remainders(vm, chain, newest))
 
 
-def _remainders(vm: str, chain: Sequence[Entry], newest: TransitionInput) -> Iterator[Remainder]:
+def _find_remainders(
+    vm: str, chain: Sequence[Entry], newest: TransitionInput
+) -> Iterator[Remainder]:
+    """Yield the causes that still apply, in the order in which they are shown."""
+    is_down = not active_on(newest, vm)
+    causes = {each.kind for each in chain}
+    yield from _find_remaining_constraints(vm, chain, newest)
+    yield from _find_remaining_failures(vm, newest)
+    yield from _find_remaining_standbys(chain, newest, is_down=is_down)
+    yield from _find_stopped_roles(vm, newest, is_down=is_down)
+    if newest.stops_all:
+        command = str(cib_commands.set_option("stop-all-resources", "false"))
+        yield Remainder("stop-all-resources is still set", command)
+    if is_down:
+        yield from _find_full_nodes(vm, newest)
+    if "quorum" in causes and newest.quorum is False:
+        yield Remainder("the cluster still has no quorum")
+    if "ticket" in causes and _lacks_ticket(vm, newest):
+        yield Remainder(f"{vm} still lacks a ticket", "crm_ticket --info")
+
+
+def _find_remaining_constraints(
+    vm: str, chain: Sequence[Entry], newest: TransitionInput
+) -> Iterator[Remainder]:
+    """Yield the bans and preferences of the VM, and of the VMs whose moves are among the causes."""
     moved = [each.vm for each in chain if each.kind in ("ban", "prefer") and each.vm]
     for name in dict.fromkeys([vm, *moved]):
         left = [each.id for each in newest.cib.constraints if each.vm == name]
-        if left:
-            text = f"{', '.join(left)} {'are' if len(left) > 1 else 'is'} still set"
-            yield Remainder(text, f"vmferry clear {name}", "c" if name == vm else None, name)
+        if not left:
+            continue
+        verb = "are" if len(left) > 1 else "is"
+        key = "c" if name == vm else None  # The key acts only on the selected VM.
+        yield Remainder(f"{', '.join(left)} {verb} still set", f"vmferry clear {name}", key, name)
+
+
+def _find_remaining_failures(vm: str, newest: TransitionInput) -> Iterator[Remainder]:
+    """Yield the failures that still keep the VM from a node."""
     for (resource, node), reason in newest.barred.items():
-        if resource == vm:
-            text = f"{vm} still cannot run on {node}: {reason.partition(': ')[0]}"
-            elsewhere = node not in active_on(newest, vm)  # a cleanup would restart it there
-            yield Remainder(text, str(history_commands.cleanup(vm, node)) if elsewhere else None)
-    named = {each.node for each in chain if each.kind == "standby"}
+        if resource != vm:
+            continue
+        text = f"{vm} still cannot run on {node}: {reason.partition(': ')[0]}"
+        if node in active_on(newest, vm):
+            yield Remainder(text)  # A cleanup would restart it there.
+        else:
+            yield Remainder(text, str(history_commands.cleanup(vm, node)))
+
+
+def _find_remaining_standbys(
+    chain: Sequence[Entry], newest: TransitionInput, *, is_down: bool
+) -> Iterator[Remainder]:
+    """Yield the standbys among the causes that have not ended; for a VM that is down, all."""
+    among_causes = {each.node for each in chain if each.kind == "standby"}
     for node, state in newest.nodes.items():
-        if state is NodeState.STANDBY and (node in named or not active_on(newest, vm)):
+        if state is NodeState.STANDBY and (node in among_causes or is_down):
             command = str(node_commands.standby(node, on=False))
             yield Remainder(f"{node} is still in standby", command, "b")
+
+
+def _find_stopped_roles(vm: str, newest: TransitionInput, *, is_down: bool) -> Iterator[Remainder]:
+    """Yield a target role Stopped of the VM and, if it is down, of each resource that it needs."""
     own = next((each for each in newest.cib.vms if each.id == vm), None)
     if own is not None and (own.target_role or "").casefold() == _STOPPED:
         command = str(resource_commands.delete_meta(vm, "target-role"))
         yield Remainder(f"the target role of {vm} is still {own.target_role}", command)
-    for each in () if active_on(newest, vm) else stopped_needs(vm, newest):
-        command = str(resource_commands.delete_meta(each, "target-role"))
-        yield Remainder(f"{vm} needs {each}, whose target role is still Stopped", command)
-    if newest.stops_all:
-        command = str(cib_commands.set_option("stop-all-resources", "false"))
-        yield Remainder("stop-all-resources is still set", command)
-    if not active_on(newest, vm):
-        yield from _no_room(vm, newest)
-    if any(each.kind == "quorum" for each in chain) and newest.quorum is False:
-        yield Remainder("the cluster still has no quorum")
-    if any(each.kind == "ticket" for each in chain) and _misses_ticket(vm, newest):
-        yield Remainder(f"{vm} still lacks a ticket", "crm_ticket --info")
+    if is_down:
+        for needed in stopped_needs(vm, newest):
+            command = str(resource_commands.delete_meta(needed, "target-role"))
+            yield Remainder(f"{vm} needs {needed}, whose target role is still Stopped", command)
 
 
-def _no_room(vm: str, newest: TransitionInput) -> Iterator[Remainder]:
-    """The nodes that have too little capacity left for a VM that is down."""
-    full = in_words(tuple(newest.cib.obstacles.without_room(vm, _places(newest))))
+def _find_full_nodes(vm: str, newest: TransitionInput) -> Iterator[Remainder]:
+    """Report the nodes that have too little capacity left for a VM that is down."""
+    full = in_words(tuple(newest.cib.obstacles.without_room(vm, _locate_resources(newest))))
     if full:
         yield Remainder(f"there is no room for {vm}: {full}")
 
 
-def _misses_ticket(vm: str, newest: TransitionInput) -> bool:
+def _lacks_ticket(vm: str, newest: TransitionInput) -> bool:
+    """Return whether a missing ticket keeps the VM from a node."""
     return any(each.is_of_ticket for each in newest.cib.obstacles.on_nodes.get(vm, ()))

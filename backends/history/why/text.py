@@ -25,48 +25,72 @@ _WHAT = {
 
 
 def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Outage] = ()) -> str:
-    """`chain`: the entries from the first cause to the event itself. `kept_down`: what kept the VM
-    from the other nodes."""
+    """Say what happened, and why. `chain`: the entries from the first cause to the event itself.
+    `kept_down`: what kept the VM from the other nodes."""
     event = chain[-1]
     outage = outage_of(event)
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
     if casualties:
-        return f"{what}. {CASUALTIES} {', '.join(dict.fromkeys(each.vm for each in casualties))}"
-    if outage is not None and outage.kind is OutageKind.LOST:
-        if (fenced_for := _fenced_for(chain, outage)) is not None:
-            stays = f". No other node could run it ({kept_down})" if kept_down else ""
-            return f"{what}, because {fenced_for}{stays}"
-        bans = [each for each in chain if each.kind == "ban" and each.vm == event.vm]
-        standby = [each for each in chain if each.kind == "standby"]
-        barriers = [f"it was banned from {_all_of(bans)}"] if bans else []
-        many = len({each.node for each in standby}) > 1
-        verb = "were" if many else "was"
-        barriers += [_all_of(standby, f"{verb} in standby")] if standby else []
-        if barriers:
-            return f"{what}, because {' and '.join(barriers)}"
-        return f"{what}, because no other node could run it ({kept_down})" if kept_down else what
-    if outage is not None and event.kind in ("started", "stopped") and event.reason:
-        what = f"{what}; {event.reason}"
-    cause = _cause(chain, outage)
+        vms = dict.fromkeys(each.vm for each in casualties)
+        return f"{what}. {CASUALTIES} {', '.join(vms)}"
+    if outage is not None:
+        if outage.kind is OutageKind.LOST:
+            reason = _explain_loss(chain, outage, kept_down)
+            return what if reason is None else f"{what}, because {reason}"
+        if event.kind in ("started", "stopped") and event.reason:
+            what = f"{what}; {event.reason}"
+
+    cause = _find_cause(chain, outage)
     if cause is None:
         return what
-    if event.kind.startswith(COPIES) and outage is None and not _ends_copies(cause):
+    if event.kind.startswith(COPIES) and outage is None and not _can_fail_migration(cause):
+        # A plain "because" would blame it for how the migration ended.
         return f"{what}. The migration began because {cause.text}{author(cause)}"
-    return f"{what}, because {cause.text}{author(cause)}{_before(cause, chain)}"
+    return f"{what}, because {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
 
 
-def _fenced_for(chain: Sequence[Entry], outage: Outage) -> str | None:
-    """Why a node was fenced that had not been lost: a stop had failed, or somebody asked for it."""
+def _explain_loss(chain: Sequence[Entry], outage: Outage, kept_down: str) -> str | None:
+    """Say why a guest went down with its node, or stayed down; `None` if nothing is known."""
+    fenced_for = _explain_fencing(chain, outage)
+    if fenced_for is not None:
+        if kept_down:
+            return f"{fenced_for}. No other node could run it ({kept_down})"
+        return fenced_for
+    barriers = list(_describe_barriers(chain))
+    if barriers:
+        return " and ".join(barriers)
+    if kept_down:
+        return f"no other node could run it ({kept_down})"
+    return None
+
+
+def _describe_barriers(chain: Sequence[Entry]) -> Iterator[str]:
+    """Describe the bans and standbys that kept the VM of the last event from other nodes."""
+    vm = chain[-1].vm
+    bans = [each for each in chain if each.kind == "ban" and each.vm == vm]
+    if bans:
+        yield f"it was banned from {_name_nodes_and_author(bans)}"
+    standbys = [each for each in chain if each.kind == "standby"]
+    if standbys:
+        nodes = {each.node for each in standbys}
+        verb = "were" if len(nodes) > 1 else "was"
+        yield _name_nodes_and_author(standbys, f"{verb} in standby")
+
+
+def _explain_fencing(chain: Sequence[Entry], outage: Outage) -> str | None:
+    """Say why a node was fenced that had not been lost: a stop had failed, or somebody asked for
+    it."""
     for each in (each for each in chain if each.node == outage.node):
         if each.kind in FAILED_STOPS:
-            return f"{each.text}{_before(each, chain)}; {each.node} had to be fenced for that"
+            earlier = _describe_earlier_cause(each, chain)
+            return f"{each.text}{earlier}; {each.node} had to be fenced for that"
         if each.kind in ENDED:
             return each.text if each.kind == FENCED else None
     return None
 
 
 def further_failures(explanation: Explanation, now: float) -> Iterator[str]:
-    """The failures with an error that the summary does not quote, each error once."""
+    """Describe the failures with an error that the summary does not quote, each error once."""
     quoted = explanation.summary
     for each in explanation.failures:
         message = (each.error and each.error.message) or each.text
@@ -87,25 +111,25 @@ def doubt_text(doubt: str) -> str:
 
 
 def failed_since(explanation: Explanation) -> bool:
-    """Whether an operation has failed after the outage that is explained had ended. That is the
-    news then."""
+    """Return whether an operation has failed after the outage that is explained had ended. That is
+    the news then."""
     ended = explanation.outage.ended if explanation.outage is not None else None
     return ended is not None and any(each.at > ended for each in explanation.failures)
 
 
 def fixes(explanation: Explanation) -> tuple[str, ...]:
-    """What to do about its errors; for one that came on several nodes, on the first."""
+    """Return what to do about its errors; for one that came on several nodes, on the first."""
     by_message = {error.message: fix_for(error) for error in reversed(explanation.errors)}
     return tuple(dict.fromkeys(filter(None, reversed(by_message.values()))))
 
 
-def _ends_copies(cause: Entry) -> bool:
-    """Whether a migration can fail because of it: what made Pacemaker begin one does not."""
+def _can_fail_migration(cause: Entry) -> bool:
+    """Return whether a migration can fail because of it: what made Pacemaker begin one does not."""
     return cause.kind in ENDED or cause.severity is Severity.BAD
 
 
-def _before(cause: Entry, chain: Sequence[Entry]) -> str:
-    """What a failure followed from: what somebody had done, or else the nearest event."""
+def _describe_earlier_cause(cause: Entry, chain: Sequence[Entry]) -> str:
+    """Say what a failure followed from: what somebody had done, or else the nearest event."""
     earlier = chain[: chain.index(cause)]
     if cause.who or not earlier:
         return ""
@@ -116,13 +140,13 @@ def _before(cause: Entry, chain: Sequence[Entry]) -> str:
 
 
 def outage_of(event: Entry) -> Outage | None:
-    """The outage of the VM itself that the event belongs to, or led to."""
+    """Return the outage of the VM itself that the event belongs to, or led to."""
     found = (each.outage for each in event.all() if each.vm == event.vm)
     return next((each for each in found if each is not None), None)
 
 
-def _all_of(entries: Sequence[Entry], what: str = "") -> str:
-    """The nodes of several entries, and who is behind them."""
+def _name_nodes_and_author(entries: Sequence[Entry], what: str = "") -> str:
+    """Name the nodes of several entries, and who is behind them."""
     *others, last = dict.fromkeys(each.node or "a node" for each in entries)
     nodes = f"{', '.join(others)} and {last}" if others else last
     authors = {author(each) for each in entries}
@@ -131,11 +155,12 @@ def _all_of(entries: Sequence[Entry], what: str = "") -> str:
 
 
 def author(entry: Entry) -> str:
+    """Return ` (by NAME)`, or nothing if it is not known who caused the event."""
     return f" (by {entry.who})" if entry.who else ""
 
 
 def waiting_text(outage: Outage, now: float | None = None) -> str:
-    """For a VM whose node is lost but not fenced yet. Its guest may still run there."""
+    """Describe a VM whose node is lost but not fenced yet. Its guest may still run there."""
     began = moment_text(outage.began, time.time() if now is None else now)
     return (
         f"{outage.vm} was on {outage.node}, which was lost at {began}: Pacemaker starts it "
@@ -144,8 +169,8 @@ def waiting_text(outage: Outage, now: float | None = None) -> str:
 
 
 def outage_text(outage: Outage, now: float | None = None) -> str:
-    """Such as `web1 was rebooted and was down for 42 s, from 21:24:31 to 21:25:13`. `now`: epoch
-    seconds; times of another day have their date."""
+    """Describe an outage, such as `web1 was rebooted and was down for 42 s, from 21:24:31 to
+    21:25:13`. `now`: epoch seconds; times of another day have their date."""
     now = time.time() if now is None else now
     what = _WHAT[outage.kind].format(node=outage.node or "its node")
     began = moment_text(outage.began, now)
@@ -158,7 +183,7 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
 
 
 def doubts_about(outage: Outage) -> Iterator[str]:
-    """What is not known about the begin of an outage."""
+    """Yield what is not known about the beginning of an outage."""
     if outage.recorded is None and outage.kind in (OutageKind.LOST, OutageKind.ENDED):
         yield f"when exactly {outage.vm} went down: the time given is when Pacemaker noticed it"
     elif outage.began_by is not None:
@@ -171,20 +196,21 @@ def doubts_about(outage: Outage) -> Iterator[str]:
 _AGAIN = {OutageKind.ENDED: ", was restarted"}
 
 
-def _cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:
-    """What the event rests on: the failure itself if it was one of the VM, or else what made the
-    scheduler decide. A loss of the node is told with the outage."""
+def _find_cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:
+    """Return what the event rests on: the failure itself if it was one of the VM, or else what made
+    the scheduler decide. A loss of the node is told with the outage."""
     event = chain[-1]
     if outage is None:
         return chain[-2] if len(chain) > 1 else None
     if event.severity is Severity.BAD and event.kind != "vm-down":
-        return _first_failure(chain, outage)
+        return _find_first_failure(chain, outage)
     told = [each for each in chain[:-1] if outage.kind is not OutageKind.LOST or each.who]
     return told[-1] if told else None
 
 
-def _first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
-    """A failed start only keeps a guest down that an earlier failure has taken down."""
+def _find_first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
+    """Return the failure that began the outage. A failed start only keeps a guest down that an
+    earlier failure has taken down."""
     event = chain[-1]
     if not event.kind.startswith("start-"):
         return event
@@ -195,7 +221,8 @@ def _first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
 
 
 def remainder_text(each: Remainder) -> str:
-    """Such as `cli-ban-web1-on-alpha is still set (vmferry clear web1, or c on the board)`."""
+    """Describe a cause that still applies, such as `cli-ban-web1-on-alpha is still set (vmferry
+    clear web1, or c on the board)`."""
     key = f"{own_key(each.key)} on the board" if each.key else None
     ways = [way for way in (each.command, key) if way]
     return f"{each.text} ({', or '.join(ways)})" if ways else each.text

@@ -7,6 +7,7 @@ produce the same elements as the real ones (compared with Pacemaker 2.1.5 in the
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NoReturn
 
 from lxml import etree
 
@@ -30,62 +31,94 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     for command in commands:
         lower_stickiness(cib, command.edit.moves if command.edit else ())
         match command.argv:
-            case ("crm_resource", "--move", "--resource", vm, "--node", node, *_lifetime):
-                _move(cib, vm, node)
-            case ("crm_resource", "--ban", "--resource", vm, "--node", node, *_lifetime):
-                _ban(cib, vm, node)  # as long as it lasts, it has the same effect
-            case ("crm_resource", "--clear", "--resource", vm):
-                _clear(cib, vm)
-            case ("crm_resource", "--clear", "--resource", vm, "--node", node):
-                _clear_node(cib, vm, node)
-            case ("crm_resource", "--resource", vm, "--meta", "--set-parameter", name, _, value):
-                _set_meta(cib, vm, name, value)
-            case ("crm_resource", "--resource", vm, "--meta", "--delete-parameter", name):
-                _delete_meta(cib, vm, name)
-            case ("cibadmin", "--patch", "--xml-text", text):
-                apply_patch(cib, text)
-            case ("cibadmin", "--modify", "--xml-text", element):
-                _modify(cib, element)
-            case ("cibadmin", "--create", "--scope", scope, "--xml-text", element):
-                _create(cib, scope, element)
-            case ("cibadmin", "--replace", "--xml-text", element):
-                _replace(cib, element)
-            case ("cibadmin", "--delete", "--xml-text", element):
-                _delete(cib, element)
-            case ("crm_resource", "--resource", vm, "--set-parameter", name, _, value):
-                _set(_primitive(cib, vm), "instance_attributes", vm, name, value)
-            case (*words, text) if tuple(words) == SET_OPERATION:
-                _set_operation(cib, text)
-            case ("crm_resource", "--cleanup", "--resource", name, "--node", node):
-                _forget(cib, name, node)
-            case ("crm_resource", "--refresh", "--resource", vm, "--node", node, "--force"):
-                _forget(cib, vm, node)
-            case ("crm_resource", "--refresh", "--resource", vm, "--force"):
-                _probe_again(cib, vm)
-            case ("virsh", *_, "domjobabort" | "destroy", _):
-                pass  # the next probes correct what Pacemaker records of it
-            case (*words, text) if tuple(words) == SET_CONSTRAINTS:
-                _set_constraints(cib, text)
-            case ("crm_standby", "--node", node, "--update", value):
-                _set_node_attribute(cib, node, "standby", value)
-            case ("crm_standby", "--node", node, "--delete"):
-                _delete_standby(cib, node)
-            case ("crm_attribute", "--node", node, "--name", name, "--update", value):
-                _set_node_attribute(cib, node, name, value)
-            case ("crm_attribute", "--node", node, "--name", name, "--delete"):
-                _remove_pairs(_node(cib, node).iterfind("instance_attributes"), name)
-            case ("crm_attribute", "--type", "crm_config", "--name", name, "--update", value):
-                _set_option(cib, name, value)
-            case ("crm_attribute", "--type", "crm_config", "--name", name, "--delete"):
-                _remove_pairs(cib.iterfind("configuration/crm_config/cluster_property_set"), name)
+            case ("crm_resource", *_):
+                _apply_crm_resource(cib, command)
+            case ("cibadmin", *_):
+                _apply_cibadmin(cib, command)
+            case ("crm_attribute" | "crm_standby", *_):
+                _apply_attribute_command(cib, command)
             case ("stonith_admin", "--confirm", node):
                 _confirm_fencing(cib, node)
+            case ("virsh", *_, "domjobabort" | "destroy", _):
+                pass  # The next probes correct what Pacemaker records of it.
             case _:
-                raise ValueError(f"what `{command}` does to a CIB is not known")
+                _reject_unknown(command)
+
+
+def _apply_crm_resource(cib: etree._Element, command: Command) -> None:
+    """Apply a change to a resource's constraints, attributes or history."""
+    match command.argv:
+        case ("crm_resource", "--move", "--resource", vm, "--node", node, *_lifetime):
+            _add_preference(cib, vm, node)
+        case ("crm_resource", "--ban", "--resource", vm, "--node", node, *_lifetime):
+            _add_ban(cib, vm, node)  # as long as it lasts, it has the same effect
+        case ("crm_resource", "--clear", "--resource", vm):
+            _clear(cib, vm)
+        case ("crm_resource", "--clear", "--resource", vm, "--node", node):
+            _clear_node(cib, vm, node)
+        case ("crm_resource", "--resource", vm, "--meta", "--set-parameter", name, _, value):
+            _set_meta(cib, vm, name, value)
+        case ("crm_resource", "--resource", vm, "--meta", "--delete-parameter", name):
+            _delete_meta(cib, vm, name)
+        case ("crm_resource", "--resource", vm, "--set-parameter", name, _, value):
+            _set_attribute(_primitive(cib, vm), "instance_attributes", vm, name, value)
+        case ("crm_resource", "--cleanup", "--resource", name, "--node", node):
+            _clean_up_resource(cib, name, node)
+        case ("crm_resource", "--refresh", "--resource", vm, "--node", node, "--force"):
+            _clean_up_resource(cib, vm, node)
+        case ("crm_resource", "--refresh", "--resource", vm, "--force"):
+            _probe_again(cib, vm)
+        case _:
+            _reject_unknown(command)
+
+
+def _apply_cibadmin(cib: etree._Element, command: Command) -> None:
+    """Apply a change that is given as XML."""
+    match command.argv:
+        case ("cibadmin", "--patch", "--xml-text", text):
+            apply_patch(cib, text)
+        case ("cibadmin", "--modify", "--xml-text", element):
+            _modify(cib, element)
+        case ("cibadmin", "--create", "--scope", scope, "--xml-text", element):
+            _create(cib, scope, element)
+        case ("cibadmin", "--replace", "--xml-text", element):
+            _replace(cib, element)
+        case ("cibadmin", "--delete", "--xml-text", element):
+            _delete(cib, element)
+        case (*words, text) if tuple(words) == SET_OPERATION:
+            _set_operation(cib, text)
+        case (*words, text) if tuple(words) == SET_CONSTRAINTS:
+            _set_constraints(cib, text)
+        case _:
+            _reject_unknown(command)
+
+
+def _apply_attribute_command(cib: etree._Element, command: Command) -> None:
+    """Apply a change to a node attribute or a cluster option."""
+    match command.argv:
+        case ("crm_standby", "--node", node, "--update", value):
+            _set_node_attribute(cib, node, "standby", value)
+        case ("crm_standby", "--node", node, "--delete"):
+            _delete_standby(cib, node)
+        case ("crm_attribute", "--node", node, "--name", name, "--update", value):
+            _set_node_attribute(cib, node, name, value)
+        case ("crm_attribute", "--node", node, "--name", name, "--delete"):
+            _remove_pairs(_node(cib, node).iterfind("instance_attributes"), name)
+        case ("crm_attribute", "--type", "crm_config", "--name", name, "--update", value):
+            _set_option(cib, name, value)
+        case ("crm_attribute", "--type", "crm_config", "--name", name, "--delete"):
+            _remove_pairs(cib.iterfind("configuration/crm_config/cluster_property_set"), name)
+        case _:
+            _reject_unknown(command)
+
+
+def _reject_unknown(command: Command) -> NoReturn:
+    """Raise the `ValueError` for a command whose effect cannot be predicted."""
+    raise ValueError(f"what `{command}` does to a CIB is not known")
 
 
 def edited(cib: bytes, commands: Iterable[Command]) -> bytes:
-    """The CIB after these commands. Raises `BadAnswer`."""
+    """Return the CIB after these commands. Raises `BadAnswer`."""
     root = parse(cib, "cibadmin")
     try:
         apply_commands(root, commands)
@@ -95,8 +128,8 @@ def edited(cib: bytes, commands: Iterable[Command]) -> bytes:
 
 
 def effective_commands(cib: bytes, commands: Iterable[Command]) -> tuple[Command, ...]:
-    """The commands that would change this CIB, if they are applied one after the other. Raises
-    `BadAnswer`."""
+    """Return the commands that would change this CIB, if they are applied one after the other.
+    Raises `BadAnswer`."""
     root = parse(cib, "cibadmin")
     before = etree.tostring(root)
     changed: list[Command] = []
@@ -112,7 +145,8 @@ def effective_commands(cib: bytes, commands: Iterable[Command]) -> tuple[Command
     return tuple(changed)
 
 
-def _constraints(cib: etree._Element) -> etree._Element:
+def _find_constraints(cib: etree._Element) -> etree._Element:
+    """Return the constraints section. Raises `ValueError` if there is none."""
     found = cib.find("configuration/constraints")
     if found is None:
         raise ValueError("the CIB has no constraints section")
@@ -120,9 +154,9 @@ def _constraints(cib: etree._Element) -> etree._Element:
 
 
 def _clear(cib: etree._Element, vm: str) -> None:
-    """Like crm_resource, this goes through the existing nodes (`cli_resource_clear` of 2.1.5 and
-    3.0.1). Constraints that name other nodes stay."""
-    constraints, there = _constraints(cib), names_of_nodes(cib)
+    """Remove the VM's bans and preference. Like crm_resource, this goes through the existing nodes
+    (`cli_resource_clear` of 2.1.5 and 3.0.1). Constraints that name other nodes stay."""
+    constraints, there = _find_constraints(cib), names_of_nodes(cib)
     for location in constraints.findall("rsc_location"):
         ours = location.get("rsc") == vm and is_cli_constraint(location.get("id", ""))
         if ours and node_of(location) in there:
@@ -130,8 +164,8 @@ def _clear(cib: etree._Element, vm: str) -> None:
 
 
 def _clear_node(cib: etree._Element, vm: str, node: str) -> None:
-    """Removes the preference if it is for this node, and the ban on this node."""
-    constraints = _constraints(cib)
+    """Remove the VM's preference if it is for this node, and its ban from this node."""
+    constraints = _find_constraints(cib)
     for location in constraints.findall("rsc_location"):
         name = location.get("id")
         prefers = name == f"cli-prefer-{vm}" and node_of(location) == node
@@ -139,9 +173,10 @@ def _clear_node(cib: etree._Element, vm: str, node: str) -> None:
             constraints.remove(location)
 
 
-def _move(cib: etree._Element, vm: str, node: str) -> None:
-    """The new preference replaces the old one and lifts the ban on its node. Other bans stay."""
-    constraints = _constraints(cib)
+def _add_preference(cib: etree._Element, vm: str, node: str) -> None:
+    """Make the VM prefer a node. The new preference replaces the old one and lifts the ban on its
+    node. Other bans stay."""
+    constraints = _find_constraints(cib)
     prefer, ban = f"cli-prefer-{vm}", f"cli-ban-{vm}-on-{node}"
     for location in constraints.findall("rsc_location"):
         if location.get("id") in (prefer, ban):
@@ -150,9 +185,10 @@ def _move(cib: etree._Element, vm: str, node: str) -> None:
     etree.SubElement(constraints, "rsc_location", attributes)
 
 
-def _ban(cib: etree._Element, vm: str, node: str) -> None:
-    """The new ban replaces an older one on the node. A preference for the node stays."""
-    constraints, name = _constraints(cib), f"cli-ban-{vm}-on-{node}"
+def _add_ban(cib: etree._Element, vm: str, node: str) -> None:
+    """Ban the VM from a node. The new ban replaces an older one on the node. A preference for the
+    node stays."""
+    constraints, name = _find_constraints(cib), f"cli-ban-{vm}-on-{node}"
     for location in constraints.findall("rsc_location"):
         if location.get("id") == name:
             constraints.remove(location)
@@ -161,8 +197,8 @@ def _ban(cib: etree._Element, vm: str, node: str) -> None:
 
 
 def _set_constraints(cib: etree._Element, text: str) -> None:
-    """A constraint replaces an older one with the same id."""
-    constraints = _constraints(cib)
+    """Add the constraints in `text`. Each replaces an older one with the same id."""
+    constraints = _find_constraints(cib)
     for wanted in parse(text.encode(), "set_constraints"):
         for known in constraints.findall(wanted.tag):
             if known.get("id") == wanted.get("id"):
@@ -171,23 +207,26 @@ def _set_constraints(cib: etree._Element, text: str) -> None:
 
 
 def erase_history(cib: etree._Element, resource: str, node: str | None) -> bool:
-    """The moment before the probe on this node; `None`: on all. Returns whether there was any."""
-    histories = _histories(cib, resource, node)
+    """Erase a resource's history on a node (`None`: on all), as it is just before the probe. Return
+    whether there was any."""
+    histories = _find_histories(cib, resource, node)
     for history in histories:
         _remove(history)
     return bool(histories)
 
 
-def _histories(cib: etree._Element, resource: str, node: str | None) -> list[etree._Element]:
+def _find_histories(cib: etree._Element, resource: str, node: str | None) -> list[etree._Element]:
+    """Return the `lrm_resource` elements of a resource on a node (`None`: on all)."""
     return [
         history
-        for state in _node_states(cib, node)
+        for state in _find_node_states(cib, node)
         for history in state.iterfind("lrm/lrm_resources/lrm_resource")
         if history.get("id", "").partition(":")[0] == resource
     ]
 
 
-def _node_states(cib: etree._Element, node: str | None) -> list[etree._Element]:
+def _find_node_states(cib: etree._Element, node: str | None) -> list[etree._Element]:
+    """Return the `node_state` element of a node (`None`: of all)."""
     return [each for each in cib.iterfind("status/node_state") if node in (None, each.get("uname"))]
 
 
@@ -196,11 +235,11 @@ def _remove(element: etree._Element) -> None:
         parent.remove(element)
 
 
-def _forget(cib: etree._Element, resource: str, node: str) -> None:
-    """The history and the fail counts of the resource on the node, as the next probe there would
-    leave them."""
-    is_probed = all(each.get("id") != unprobed_id(resource) for each in _constraints(cib))
-    for history in _histories(cib, resource, node):
+def _clean_up_resource(cib: etree._Element, resource: str, node: str) -> None:
+    """Rewrite the history and the fail counts of the resource on the node, as the next probe there
+    would leave them."""
+    is_probed = all(each.get("id") != unprobed_id(resource) for each in _find_constraints(cib))
+    for history in _find_histories(cib, resource, node):
         if is_probed and _runs_there(history):
             history[:] = [each for each in history if each.get("rc-code") in _ACTIVE]
             _forget_migrations(history)
@@ -222,28 +261,28 @@ def _forget_migrations(history: etree._Element) -> None:
 
 def _clear_fail_counts(cib: etree._Element, resource: str, node: str | None) -> None:
     names = (f"fail-count-{resource}", f"last-failure-{resource}")
-    for state in _node_states(cib, node):
+    for state in _find_node_states(cib, node):
         for pair in state.findall("transient_attributes/instance_attributes/nvpair"):
             if pair.get("name", "").partition("#")[0] in names:
                 _remove(pair)
 
 
 def _runs_there(history: etree._Element) -> bool:
-    """Whether the last operation that was no recurring monitor started the resource on this node,
-    or found it running."""
+    """Return whether the last operation that was no recurring monitor started the resource on this
+    node, or found it running."""
     once = [each for each in history.findall("lrm_rsc_op") if each.get("interval", "0") == "0"]
     last = max(once, key=lambda each: number(each.get("call-id")) or 0, default=None)
     return last is not None and _shows_it_running(last)
 
 
 def _probe_again(cib: etree._Element, vm: str) -> None:
-    """The history as probes would leave it after the copy has ended: the VM runs where it was
-    before, and nowhere else.
+    """Rewrite the history as probes would leave it after the copy has ended: the VM runs where it
+    was before, and nowhere else.
 
     Only the latest entries of a migration are removed. The entry that started the VM stays. But a
     new DC rebuilds the history without the cancelled monitor; then only `migrate_to` tells.
     """
-    histories, unfinished = _histories(cib, vm, None), []
+    histories, unfinished = _find_histories(cib, vm, None), []
     for history in histories:
         for operation in history.findall("lrm_rsc_op"):
             is_copy = operation.get("operation") == "migrate_to"
@@ -253,15 +292,15 @@ def _probe_again(cib: etree._Element, vm: str) -> None:
                 history.remove(operation)
     if unfinished and not any(_shows_it_running(op) for each in histories for op in each):
         history, operation = unfinished[-1]
-        history[:] = [_as_probe(operation, vm)]
+        history[:] = [_turn_into_probe(operation, vm)]
     for history in histories:
         if not any(map(_shows_it_running, history)):
             _remove(history)
     _clear_fail_counts(cib, vm, None)
 
 
-def _as_probe(operation: etree._Element, vm: str) -> etree._Element:
-    """One that has found the VM running."""
+def _turn_into_probe(operation: etree._Element, vm: str) -> etree._Element:
+    """Rewrite an operation as a probe that has found the VM running."""
     call = str(max(1, number(operation.get("call-id")) or 0))
     operation.attrib.update({"id": f"{vm}_last_0", "operation_key": f"{vm}_monitor_0"})
     operation.attrib.update({"operation": "monitor", "rc-code": "0", "op-status": "0"})
@@ -271,6 +310,7 @@ def _as_probe(operation: etree._Element, vm: str) -> etree._Element:
 
 
 def _shows_it_running(operation: etree._Element) -> bool:
+    """Return whether the resource ran on the node after this operation."""
     leaves = operation.get("operation") in ("stop", "migrate_to")
     return not leaves and operation.get("rc-code") in _ACTIVE
 
@@ -293,10 +333,11 @@ def _resource(cib: etree._Element, name: str) -> etree._Element:
 
 def _set_meta(cib: etree._Element, vm: str, name: str, value: str) -> None:
     records.tidy(resource := _resource(cib, vm))  # as `Editor` does before this is sent
-    _set(resource, "meta_attributes", vm, name, value)
+    _set_attribute(resource, "meta_attributes", vm, name, value)
 
 
-def _set(primitive: etree._Element, tag: str, vm: str, name: str, value: str) -> None:
+def _set_attribute(primitive: etree._Element, tag: str, vm: str, name: str, value: str) -> None:
+    """Set an attribute in the resource's sets of the kind `tag`; create a set if needed."""
     for nvset in primitive.iterfind(tag):
         for pair in nvset.iterfind("nvpair"):
             if pair.get("name") == name:
@@ -427,7 +468,7 @@ def _node(cib: etree._Element, name: str) -> etree._Element:
 
 
 def _confirm_fencing(cib: etree._Element, name: str) -> None:
-    """The node is down for certain, and nothing runs there."""
+    """Record that the node is down for certain, and nothing runs there."""
     for state in cib.iterfind("status/node_state"):
         if state.get("uname") == name:
             state.set("in_ccm", "false")

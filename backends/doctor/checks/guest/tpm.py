@@ -12,6 +12,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
+from msgspec import Struct
+
 from backends.doctor import probes
 from backends.doctor.check import Check
 from backends.doctor.checks.guest import stored
@@ -44,6 +46,7 @@ def is_too_old(context: CheckContext, node: str | None) -> bool:
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
+    """Report each VM whose TPM state libvirt would delete."""
     for vm, resource in context.vms:
         if vm.id == context.new_vm:
             yield from _judge_new(context, vm)
@@ -61,45 +64,87 @@ def _judge_new(context: CheckContext, vm: VM) -> Iterator[Finding]:
         yield Finding(Topic.DEVICES, _CHECK, State.WARNING, seen, why, vm=vm.id, impact=impact)
 
 
+class _Exposure(Struct, frozen=True):
+    """Where the TPM of a VM lacks `ATTRIBUTE`, and where libvirt would delete its state."""
+
+    in_guest: bool
+    """Whether the running guest lacks it."""
+    files: list[str]
+    """The nodes whose XML file lacks it."""
+    defined: list[str]
+    """The nodes whose definition in libvirt lacks it."""
+    undefining: list[str]
+    """Those of `defined` on which the agent's undefine would succeed, at the next start."""
+    transient: list[str]
+    """The guest's node, if the guest lacks it and is not defined there."""
+
+
 def _judge_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[Finding]:
-    guest, hosts = probes.domain(context, vm.id), context.hosts(vm.id)
-    definitions = {n: each for n in hosts if (each := stored.definition_on(context, vm, n))}
-    defined = [node for node, each in definitions.items() if is_volatile(each)]
-    files = [node for node in hosts if is_volatile(stored.file_on(context, vm, node))]
-    places = [
-        *(["the running guest"] if is_volatile(guest) else ()),
-        *([f"{resource.config}"] if files else ()),
-        *([f"libvirt's definition on {all_of(defined)}"] if defined else ()),
-    ]
+    """Warn if the TPM lacks `ATTRIBUTE` in the running guest, its file or a definition."""
+    exposure = _find_exposure(context, vm)
+    places = []
+    if exposure.in_guest:
+        places.append("the running guest")
+    if exposure.files:
+        places.append(str(resource.config))
+    if exposure.defined:
+        places.append(f"libvirt's definition on {all_of(exposure.defined)}")
     if not places:
         return
-    undefining = [node for node in defined if definitions[node].nvram is None]
-    transient = [vm.node] if vm.node and vm.node not in definitions and is_volatile(guest) else []
-    if transient:
-        when = "at the guest's next stop"
-    elif undefining:
-        when = f"when Pacemaker starts the guest on {all_of(undefining)}"
-    elif is_volatile(guest):
-        when = "at the first stop after a live migration"
-    else:
-        when = "at a stop once the guest was started from that definition"
-    impact = Impact(
-        Effect.RISKY if is_volatile(guest) and not transient else Effect.NONE,
-        Start.LOSES_STATE if undefining else Start.WORKS,
-        Stop.LOSES_STATE if transient or vm.node in undefining else Stop.HARMLESS,
-        Now.AT_RISK,
-        LOST if transient or undefining else None,
-    )
+    to_define = [*exposure.transient, *exposure.defined]
     yield Finding(
         Topic.DEVICES,
         _CHECK,
         State.WARNING,
         f"its TPM lacks {ATTRIBUTE} in {all_of(places)}",
-        _WHY.format(when),
+        _WHY.format(_say_when_deleted(exposure)),
         vm=vm.id,
-        fixes=tuple(_advise(context, vm, resource, [*transient, *defined], files)),
-        impact=impact,
-        paths=tuple(MigrationPath(target=node) for node in undefining),
+        fixes=tuple(_advise(context, vm, resource, to_define, exposure.files)),
+        impact=_judge_impact(vm, exposure),
+        paths=tuple(MigrationPath(target=node) for node in exposure.undefining),
+    )
+
+
+def _find_exposure(context: CheckContext, vm: VM) -> _Exposure:
+    """Look at the TPM in the running guest, and in the file and the definition on each host."""
+    in_guest = is_volatile(probes.domain(context, vm.id))
+    hosts = context.hosts(vm.id)
+    definitions = {}
+    for node in hosts:
+        if definition := stored.definition_on(context, vm, node):
+            definitions[node] = definition
+    defined = [node for node, each in definitions.items() if is_volatile(each)]
+    return _Exposure(
+        in_guest=in_guest,
+        files=[node for node in hosts if is_volatile(stored.file_on(context, vm, node))],
+        defined=defined,
+        undefining=[node for node in defined if definitions[node].nvram is None],
+        transient=[vm.node] if in_guest and vm.node and vm.node not in definitions else [],
+    )
+
+
+def _say_when_deleted(exposure: _Exposure) -> str:
+    """Name the earliest occasion on which libvirt would delete the state."""
+    if exposure.transient:
+        return "at the guest's next stop"
+    if exposure.undefining:
+        return f"when Pacemaker starts the guest on {all_of(exposure.undefining)}"
+    if exposure.in_guest:
+        return "at the first stop after a live migration"
+    return "at a stop once the guest was started from that definition"
+
+
+def _judge_impact(vm: VM, exposure: _Exposure) -> Impact:
+    """Return what a migration, a start and a stop would do to the state."""
+    migration_makes_transient = exposure.in_guest and not exposure.transient
+    is_lost_by_start = bool(exposure.undefining)
+    is_lost_by_stop = bool(exposure.transient) or vm.node in exposure.undefining
+    return Impact(
+        Effect.RISKY if migration_makes_transient else Effect.NONE,
+        Start.LOSES_STATE if is_lost_by_start else Start.WORKS,
+        Stop.LOSES_STATE if is_lost_by_stop else Stop.HARMLESS,
+        Now.AT_RISK,
+        LOST if is_lost_by_start or is_lost_by_stop else None,
     )
 
 

@@ -107,13 +107,14 @@ def paths(context: CheckContext) -> list[str]:
 
 @cached_per_context
 def backing_paths(context: CheckContext) -> list[str]:
+    """List the paths of the backing images of all domains."""
     disks = (disk for each in probes.domains(context).values() for disk in each.disks)
     return sorted({disk.path for disk in disks if disk.path and backing.is_backing(disk)})
 
 
 @cached_per_context
 def managed_mounts(context: CheckContext) -> dict[str, Resource]:
-    """The Filesystem resources, by mount point."""
+    """Return the Filesystem resources, by mount point."""
     resources = context.configuration.resources.values()
     return {each.mount_point: each for each in resources if each.mount_point}
 
@@ -140,11 +141,13 @@ def may_use(context: CheckContext, is_of_kind: Callable[[PathInfo], bool]) -> bo
 
 
 def _find_volume(context: CheckContext, vm: VM, disk: Disk) -> dict[str, PathInfo]:
+    """Return what the volume of a pool is on each of the VM's hosts, where that is known."""
     found = {n: volumes.find_place(context, disk, vm.node or "", n) for n in context.hosts(vm.id)}
     return {node: place for node, place in found.items() if place is not None}
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+    """Judge the disks of each running VM."""
     for vm, resource in context.vms:
         if vm.node is None:
             continue
@@ -158,8 +161,8 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             finding
             for disk in storage.disks[vm.id]
             for finding in (
-                *_of_disk(context, vm, resource, disk, storage),
-                *_of_cache(context, vm, resource, disk, storage),
+                *_judge_disk(context, vm, resource, disk, storage),
+                *_judge_cache_mode(context, vm, resource, disk, storage),
             )
         ]
         yield from problems
@@ -169,7 +172,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             yield Finding(Topic.STORAGE, "disks", State.OK, seen, vm=vm.id)
 
 
-def _of_disk(
+def _judge_disk(
     context: CheckContext, vm: VM, resource: Resource, disk: Disk, storage: Storage
 ) -> Iterator[Finding]:
     """Judge a disk of any kind. libvirt ejects an optional medium that is missing, and starts a
@@ -177,12 +180,12 @@ def _of_disk(
     if disk.optional and disk.device in ("cdrom", "floppy"):
         return
     if disk.volume:
-        findings = _of_volume(context, vm, resource, disk, storage)
+        findings = _judge_volume(context, vm, resource, disk, storage)
     elif disk.path is None:
-        findings = _of_remote(vm, disk)
+        findings = _judge_pathless_disk(vm, disk)
     else:
         where = storage.where(disk.path, context.hosts(vm.id))
-        findings = _of_path(context, vm, resource, disk, storage, where)
+        findings = _judge_path(context, vm, resource, disk, storage, where)
     for finding in findings:
         if disk.optional and finding.impact == CANNOT_RUN:
             impact = replace(
@@ -194,20 +197,21 @@ def _of_disk(
         yield finding
 
 
-def _of_volume(
+def _judge_volume(
     context: CheckContext, vm: VM, resource: Resource, disk: Disk, storage: Storage
 ) -> Iterator[Finding]:
+    """Judge a volume of a libvirt pool, and the file or device behind it."""
     follows, where = disk.path in storage.following, _find_volume(context, vm, disk)
     faults = list(volumes.judge(context, resource, disk, vm.node or "", follows=follows))
     yield from faults
     if disk.path is not None:
         judged = {each.node for each in faults if each.node not in where}
-        yield from _of_path(context, vm, resource, disk, storage, where, judged)
+        yield from _judge_path(context, vm, resource, disk, storage, where, judged)
     elif not any(each.node == vm.node and each.state is State.UNKNOWN for each in faults):
-        yield from _of_remote(vm, disk)
+        yield from _judge_pathless_disk(vm, disk)
 
 
-def _of_path(
+def _judge_path(
     context: CheckContext,
     vm: VM,
     resource: Resource,
@@ -216,34 +220,57 @@ def _of_path(
     where: dict[str, PathInfo],
     judged: Collection[str | None] = (),
 ) -> Iterator[Finding]:
-    """Judge a file or block device. `judged`: nodes without a path, which have a finding."""
-    remaining = [node for node in context.targets(vm.id) if node not in judged]
-    if context.others(vm.node or "") and not remaining:
-        return
-    home = where.get(vm.node or "")
-    faults = {node: fault for node, place in where.items() if (fault := place.fault)}
+    """Judge a file or block device. `where`: what its path is on each node. `judged`: nodes without
+    a path, which already have a finding."""
+    targets = [node for node in context.targets(vm.id) if node not in judged]
+    if context.others(vm.node or "") and not targets:
+        return  # No node is left to compare it with.
+
+    faults = _find_faults(where)
     for node, fault in faults.items():
-        seen = f"{disk.target}: {disk.path} cannot be read ({cite(fault)})"
-        why = "QEMU cannot use the disk there: the migration fails"
-        fix = Fix(("lsblk --paths --output NAME,STATE,TRAN", "journalctl -k -p warning"))
-        impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
-        yield _finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
-        del where[node]
-    if faults and (vm.node in faults or len(where) < 2):
+        yield _report_unreadable(vm, disk, node, fault)
+    readable = {node: place for node, place in where.items() if node not in faults}
+    if faults and (vm.node in faults or len(readable) < 2):
+        return  # The faults already say why nothing can be compared.
+
+    home = readable.get(vm.node or "")
+    if home is None or not home.exists or len(readable) < 2:
+        yield _report_unchecked(vm, disk, home)
         return
-    if home is None or not home.exists or len(where) < 2:
-        seen = f"{disk.target}: {disk.path} could not be checked on every node"
-        unknown = _finding(
-            vm,
-            State.UNKNOWN,
-            seen,
-            "only a disk that all nodes share can be migrated",
-            impact=DATA_UNKNOWN,
-        )
-        yield unknown if home and not home.exists else replace(unknown, doubt=Doubt.NO_ANSWER)
-        return
-    for node in filter(context.answered, remaining):
-        if node not in where and node not in faults:
+    yield from _report_unusable_answers(context, vm, disk, targets, where)
+    yield from _compare_nodes(context, vm, resource, disk, storage, readable)
+
+
+def _find_faults(where: Mapping[str, PathInfo]) -> dict[str, str]:
+    """Return the error on each node that cannot read the path."""
+    return {node: place.fault for node, place in where.items() if place.fault}
+
+
+def _report_unreadable(vm: VM, disk: Disk, node: str, fault: str) -> Finding:
+    """Report that reading the disk fails on a node."""
+    seen = f"{disk.target}: {disk.path} cannot be read ({cite(fault)})"
+    why = "QEMU cannot use the disk there: the migration fails"
+    fix = Fix(("lsblk --paths --output NAME,STATE,TRAN", "journalctl -k -p warning"))
+    impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
+    return _make_finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
+
+
+def _report_unchecked(vm: VM, disk: Disk, home: PathInfo | None) -> Finding:
+    """Report a disk that could not be compared. `home`: its path on the VM's node, if known."""
+    seen = f"{disk.target}: {disk.path} could not be checked on every node"
+    why = "only a disk that all nodes share can be migrated"
+    finding = _make_finding(vm, State.UNKNOWN, seen, why, impact=DATA_UNKNOWN)
+    if home is not None and not home.exists:
+        return finding  # The VM's node did answer, but does not have the path.
+    return replace(finding, doubt=Doubt.NO_ANSWER)
+
+
+def _report_unusable_answers(
+    context: CheckContext, vm: VM, disk: Disk, targets: Iterable[str], where: Mapping[str, PathInfo]
+) -> Iterator[Finding]:
+    """Report each target that has answered, but not about the path of this disk."""
+    for node in targets:
+        if context.answered(node) and node not in where:
             seen = f"{disk.target}: there is no usable answer about {disk.path}"
             yield Finding(
                 Topic.STORAGE,
@@ -254,56 +281,116 @@ def _of_path(
                 vm=vm.id,
                 impact=DATA_UNKNOWN,
             )
-    missing = [node for node, place in where.items() if not place.exists]
-    there = {node: place for node, place in where.items() if place.exists}
+
+
+def _compare_nodes(
+    context: CheckContext,
+    vm: VM,
+    resource: Resource,
+    disk: Disk,
+    storage: Storage,
+    where: Mapping[str, PathInfo],
+) -> Iterator[Finding]:
+    """Judge a path that exists on the VM's node, and is known on at least one other."""
+    home = where[vm.node or ""]
+    local_fstype = places.own_file_system(home)
+    mount = _find_managed_mount(context, home)
+    if local_fstype and mount is not None and mount.on_one_node:
+        yield _judge_failover_mount(
+            vm, resource, f"{disk.target}: {disk.path} is on {local_fstype}", mount
+        )
+        return
+
+    there, missing = _split_by_existence(where)
     how, evidence = places.sharing(there, storage.same_groups)
-    follows = disk.path in storage.following
-    own = places.own_file_system(home)
-    mount = managed_mounts(context).get(home.mount.target) if home.mount else None
-    if own and mount is not None and mount.on_one_node:
-        yield _of_failover(vm, resource, f"{disk.target}: {disk.path} is on {own}", mount)
-        return
-    if own and missing:
-        how, evidence = Sharing.LOCAL, f"on a local file system ({own})"
-    if is_copied(resource, disk) and not (missing and home.is_block):
+    if local_fstype and missing:
+        how, evidence = Sharing.LOCAL, f"on a local file system ({local_fstype})"
+    seen = f"{disk.target}: {disk.path} is {evidence}"
+
+    lacks_device_to_copy_to = bool(missing) and home.is_block
+    if is_copied(resource, disk) and not lacks_device_to_copy_to:
         if is_the_same(how):
-            seen = f"{disk.target}: {disk.path} is {evidence}, but migrate_options ask for a copy"
+            seen += ", but migrate_options ask for a copy"
             why = "it would be copied onto itself: QEMU fails to lock it, or its data is lost"
-            yield _finding(vm, State.WRONG, seen, why, impact=MIGRATION_FAILS)
+            yield _make_finding(vm, State.WRONG, seen, why, impact=MIGRATION_FAILS)
+        return  # A disk that migrates with its guest need not be shared.
+
+    if disk.writable and local_fstype and how is Sharing.LOCAL:
+        if missing:
+            seen += f"; there is no such file on {', '.join(missing)}"
+        local = _report_local_disk(vm, resource, disk, seen, has_copy=len(there) > 1)
+        yield _allow_start_if_following(local, disk, storage)
         return
-    if disk.writable and own and how is Sharing.LOCAL:
-        lacking = f"; there is no such file on {', '.join(missing)}" if missing else ""
-        seen = f"{disk.target}: {disk.path} is {evidence}{lacking}"
-        local = _of_local(vm, resource, disk, seen, has_copy=len(there) > 1)
-        yield replace(local, impact=MIGRATION_FAILS) if follows else local
-        return
+
+    yield from _judge_each_target(context, vm, resource, disk, storage, where)
+
+
+def _judge_each_target(
+    context: CheckContext,
+    vm: VM,
+    resource: Resource,
+    disk: Disk,
+    storage: Storage,
+    where: Mapping[str, PathInfo],
+) -> Iterator[Finding]:
+    """Report the nodes on which a disk that has to be shared is missing, read-only or different."""
+    home = where[vm.node or ""]
+    there, missing = _split_by_existence(where)
     for node in missing:
-        absent = _finding(
+        absent = _make_finding(
             vm,
             State.WRONG,
             f"{disk.target}: there is no {where[node].path}",
             "QEMU could not open the disk there: the migration fails",
             node=node,
-            fixes=_to_bring(home, disk, vm, mount, node),
-            impact=MIGRATION_FAILS if follows else CANNOT_RUN,
+            fixes=_advise_on_missing_disk(home, disk, vm, _find_managed_mount(context, home), node),
+            impact=CANNOT_RUN,
             paths=(MigrationPath(target=node),),
         )
-        yield replace(absent, code=Code.DISK_MISSING)
+        yield _allow_start_if_following(replace(absent, code=Code.DISK_MISSING), disk, storage)
     if disk.writable:
-        yield from _of_read_only(vm, disk, there)
+        yield from _report_read_only_mounts(vm, disk, there)
     if backing.is_backing(disk):
         yield from backing.judge(context, vm, disk, there, storage.same_groups)
-    for how, targets in _by_sharing(vm, there, storage).items() if disk.writable else ():
+    if not disk.writable:
+        return  # Each node may have its own copy of what is only read.
+
+    for how, targets in _group_targets_by_sharing(vm, there, storage).items():
         ends = {node: there[node] for node in there if node == vm.node or node in targets}
-        evidence = places.sharing(ends, storage.same_groups)[1]
+        _, evidence = places.sharing(ends, storage.same_groups)
+        concerns_all_nodes = len(ends) == len(where)
         paths = tuple(MigrationPath(target=node) for node in targets)
-        for finding in _of_sharing(context, vm, resource, disk, how, evidence, home):
-            if follows and how is Sharing.LOCAL:  # Pacemaker mounts it before a start
-                finding = replace(finding, impact=MIGRATION_FAILS)
-            yield finding if len(ends) == len(where) else replace(finding, paths=paths)
+        for finding in _judge_sharing(context, vm, resource, disk, how, evidence, home):
+            if how is Sharing.LOCAL:
+                finding = _allow_start_if_following(finding, disk, storage)
+            yield finding if concerns_all_nodes else replace(finding, paths=paths)
 
 
-def _of_read_only(vm: VM, disk: Disk, there: Mapping[str, PathInfo]) -> Iterator[Finding]:
+def _split_by_existence(where: Mapping[str, PathInfo]) -> tuple[dict[str, PathInfo], list[str]]:
+    """Return what a path is on the nodes that have it, and the nodes that lack it."""
+    there = {node: place for node, place in where.items() if place.exists}
+    missing = [node for node in where if node not in there]
+    return there, missing
+
+
+def _find_managed_mount(context: CheckContext, place: PathInfo) -> Resource | None:
+    """Return the Filesystem resource that mounts a path, if there is one."""
+    if place.mount is None:
+        return None
+    return managed_mounts(context).get(place.mount.target)
+
+
+def _allow_start_if_following(finding: Finding, disk: Disk, storage: Storage) -> Finding:
+    """Limit a finding to live migrations, if Pacemaker provides the disk before each start."""
+    if disk.path in storage.following:
+        return replace(finding, impact=MIGRATION_FAILS)
+    return finding
+
+
+def _report_read_only_mounts(
+    vm: VM, disk: Disk, there: Mapping[str, PathInfo]
+) -> Iterator[Finding]:
+    """Report the nodes that have mounted the disk's shared file system read-only."""
     for node, place in there.items():
         mount = None if place.is_block else place.mount
         if mount is not None and mount.is_read_only and mount.fstype in SHARED:
@@ -312,21 +399,26 @@ def _of_read_only(vm: VM, disk: Disk, there: Mapping[str, PathInfo]) -> Iterator
             hint = "# first read the kernel's log, which shows if an error made it read-only"
             fix = Fix((hint, shlex.join(("mount", "-o", "remount,rw", mount.target))))
             impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
-            yield _finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
+            yield _make_finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
 
 
-def _of_local(vm: VM, resource: Resource, disk: Disk, seen: str, *, has_copy: bool) -> Finding:
+def _report_local_disk(
+    vm: VM, resource: Resource, disk: Disk, seen: str, *, has_copy: bool
+) -> Finding:
     """Report a local disk. `has_copy`: whether another node has a file of the same name."""
     lost = Loss(LossKind.LOCAL_WRITES, disk.target)
     impact = Impact(Effect.SENDING_FAILS, Start.LOSES_STATE, lost=lost) if has_copy else CANNOT_RUN
-    fixes, away = _to_shared(vm, resource, disk), (MigrationPath(source=vm.node),)
-    return _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, impact=impact, paths=away)
+    fixes, away = _advise_shared_storage(vm, resource, disk), (MigrationPath(source=vm.node),)
+    return _make_finding(
+        vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, impact=impact, paths=away
+    )
 
 
-def _by_sharing(
+def _group_targets_by_sharing(
     vm: VM, there: Mapping[str, PathInfo], storage: Storage
 ) -> dict[Sharing, list[str]]:
-    """A move is judged by its source and its target: each site may have disks of its own."""
+    """Group the other nodes by whether they share the disk with the VM's node. Each site may have
+    disks of its own."""
     home, targets = vm.node or "", dict[Sharing, list[str]]()
     for node, place in there.items():
         if node != home:
@@ -335,16 +427,17 @@ def _by_sharing(
     return targets
 
 
-def _of_failover(vm: VM, resource: Resource, disk: str, mount: Resource) -> Finding:
+def _judge_failover_mount(vm: VM, resource: Resource, disk: str, mount: Resource) -> Finding:
+    """Judge a disk whose file system Pacemaker mounts on one node at a time."""
     seen = f"{disk}, which {mount.id} mounts on one node at a time"
     if resource.allow_migrate is False:
-        return _finding(vm, State.OK, seen, "", impact=HARMLESS)
+        return _make_finding(vm, State.OK, seen, "", impact=HARMLESS)
     why = "a live migration needs it on two, and mounting it twice would destroy it"
     fixes = Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "false"))
-    return _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=MIGRATION_FAILS)
+    return _make_finding(vm, State.WRONG, seen, why, fixes=fixes, impact=MIGRATION_FAILS)
 
 
-def _of_sharing(
+def _judge_sharing(
     context: CheckContext,
     vm: VM,
     resource: Resource,
@@ -353,41 +446,43 @@ def _of_sharing(
     evidence: str,
     home: PathInfo,
 ) -> Iterator[Finding]:
+    """Report a disk that is not known to be shared, or that libvirt takes for a local one."""
     seen = f"{disk.target}: {disk.path} is {evidence}"
     release = probes.libvirt_release(context, vm.node or "")
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
-        fixes = _stable_path(vm, resource, disk, home)
+        fixes = _advise_stable_path(vm, resource, disk, home)
         impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.DISK_DATA, disk.target))
-        differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=impact)
+        differs = _make_finding(vm, State.WRONG, seen, why, fixes=fixes, impact=impact)
         yield replace(differs, code=Code.DISK_DIFFERS)
     elif how is Sharing.LOCAL:
-        yield _of_local(vm, resource, disk, seen, has_copy=True)
+        yield _report_local_disk(vm, resource, disk, seen, has_copy=True)
     elif how is Sharing.UNKNOWN:
         why = "only a disk that all nodes share can be migrated"
-        yield _finding(vm, State.UNKNOWN, seen, why, impact=DATA_UNKNOWN)
-    elif not _unsafe(resource) and _taken_for_local(home, release):
+        yield _make_finding(vm, State.UNKNOWN, seen, why, impact=DATA_UNKNOWN)
+    elif not _has_unsafe_option(resource) and _is_taken_for_local(home, release):
         settings = settings_of(context.output(vm.node or "", SETTINGS.name).lines)
         told = "shared_filesystems" in settings or release is None
-        yield _finding(
+        yield _make_finding(
             vm,
             State.UNKNOWN if told else State.WRONG,
             seen,
             "libvirt considers it local and refuses, unless qemu.conf names it (shared_filesystems)"
             if told
             else "libvirt considers this file system local and refuses to migrate",
-            fixes=_to_allow(resource),
+            fixes=_advise_allowing_migration(resource),
             impact=MIGRATION_UNKNOWN if told else MIGRATION_FAILS,
         )
 
 
-def _taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:
-    """Whether this release of libvirt takes a shared file system for a local one."""
+def _is_taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:
+    """Return whether this release of libvirt takes a shared file system for a local one."""
     mount = place.mount if not place.is_block else None
     return mount is not None and mount.fstype in SHARED and not mount.known_to(libvirt)
 
 
-def _to_allow(resource: Resource) -> tuple[Fix, ...]:
+def _advise_allowing_migration(resource: Resource) -> tuple[Fix, ...]:
+    """Return the ways to make libvirt migrate with a disk that it takes for a local one."""
     options = f"{resource.parameters.get('migrate_options', '')} --unsafe".strip()
     unsafe = set_for_migrations(resource, "migrate_options", options)
     return (
@@ -399,7 +494,8 @@ def _to_allow(resource: Resource) -> tuple[Fix, ...]:
     )
 
 
-def _of_remote(vm: VM, disk: Disk) -> Iterator[Finding]:
+def _judge_pathless_disk(vm: VM, disk: Disk) -> Iterator[Finding]:
+    """Judge a disk without a path, such as one that QEMU reaches over the network."""
     seen = f"{disk.target}: {disk.kind} {disk.remote or ''}".rstrip()
     # Gluster asks the host only for the description of the volume, so localhost will do.
     is_gluster = (disk.remote or "").startswith("gluster ")
@@ -409,19 +505,22 @@ def _of_remote(vm: VM, disk: Disk) -> Iterator[Finding]:
         why = "a disk that a node serves locally is unavailable to a guest on another node"
         seen = f"{seen}, served by the node itself"
         away = (MigrationPath(source=vm.node),)
-        yield _finding(vm, State.WRONG, seen, why, vm.node, impact=CANNOT_RUN, paths=away)
+        yield _make_finding(vm, State.WRONG, seen, why, vm.node, impact=CANNOT_RUN, paths=away)
     else:
-        fix = Fix((f"virsh -c qemu:///system domblklist --details {shlex.quote(_name(vm))}",))
+        fix = Fix(
+            (f"virsh -c qemu:///system domblklist --details {shlex.quote(_get_domain_name(vm))}",)
+        )
         why = (
             "only a disk that all nodes share can be migrated; whether this one is shared is not "
             "known"
         )
-        yield _finding(vm, State.UNKNOWN, seen, why, fixes=(fix,), impact=DATA_UNKNOWN)
+        yield _make_finding(vm, State.UNKNOWN, seen, why, fixes=(fix,), impact=DATA_UNKNOWN)
 
 
-def _of_cache(
+def _judge_cache_mode(
     context: CheckContext, vm: VM, resource: Resource, disk: Disk, storage: Storage
 ) -> Iterator[Finding]:
+    """Report a cached disk, if the QEMU of a node may be too old to migrate it safely."""
     if disk.path is None or disk.cache in _UNCACHED or not disk.writable or disk.shareable:
         return
     place = storage.places.get(vm.node or "", {}).get(disk.path)
@@ -433,7 +532,7 @@ def _of_cache(
         return
     known = {node: each for node, each in old.items() if each is not None}
     listed = ", ".join(f"{node} has QEMU {a}.{b}" for node, (a, b) in known.items())
-    refused = bool(known) and not _unsafe(resource)
+    refused = bool(known) and not _has_unsafe_option(resource)
     yield Finding(
         Topic.STORAGE,
         "cache",
@@ -449,16 +548,19 @@ def _of_cache(
     )
 
 
-def _unsafe(resource: Resource) -> bool:
+def _has_unsafe_option(resource: Resource) -> bool:
+    """Return whether the VM is migrated with `--unsafe`."""
     return "--unsafe" in resource.parameters.get("migrate_options", "").split()
 
 
-def _name(vm: VM) -> str:
+def _get_domain_name(vm: VM) -> str:
+    """Return the name of the VM's domain, or its id if that is not known."""
     return vm.domain or vm.id
 
 
-def _to_shared(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, ...]:
-    words = ("blockcopy", _name(vm), disk.target, "SHARED-PATH", "--wait", "--pivot")
+def _advise_shared_storage(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, ...]:
+    """Return the steps that move a local disk to shared storage."""
+    words = ("blockcopy", _get_domain_name(vm), disk.target, "SHARED-PATH", "--wait", "--pivot")
     copy = shlex.join(("virsh", "-c", "qemu:///system", *words, "--transient-job"))
     return (
         Fix((copy,), node=vm.node),
@@ -466,11 +568,12 @@ def _to_shared(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, ...]:
     )
 
 
-def _to_bring(
+def _advise_on_missing_disk(
     home: PathInfo, disk: Disk, vm: VM, mount: Resource | None, node: str
 ) -> tuple[Fix, ...]:
+    """Return how to make a disk available on `node`, or to eject it if it is only a medium."""
     if not disk.writable and not backing.is_backing(disk):
-        words = ("change-media", _name(vm), disk.target, "--eject")
+        words = ("change-media", _get_domain_name(vm), disk.target, "--eject")
         return (Fix((shlex.join(("virsh", "-c", "qemu:///system", *words)),), node=vm.node),)
     if mount is not None:
         return (Fix(probe_again(mount, node)),)
@@ -487,7 +590,8 @@ def _to_bring(
     return (Fix(("lsblk --paths --output NAME,WWN,TRAN",)),)
 
 
-def _stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -> tuple[Fix, ...]:
+def _advise_stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -> tuple[Fix, ...]:
+    """Return how to name a disk so that every node finds the same one."""
     if disk.pool:
         dump = f"virsh -c qemu:///system pool-dumpxml {shlex.quote(disk.pool)}"
         return (Fix((f"{dump}    # compare the nodes",)),)
@@ -496,7 +600,7 @@ def _stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -> tupl
     return (Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),)
 
 
-def _finding(
+def _make_finding(
     vm: VM,
     state: State,
     seen: str,
@@ -507,6 +611,7 @@ def _finding(
     impact: Impact,
     paths: tuple[MigrationPath, ...] = (),
 ) -> Finding:
+    """Make a finding about the disks of a VM."""
     return Finding(
         Topic.STORAGE,
         "disks",
