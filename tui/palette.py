@@ -41,6 +41,8 @@ class _SwitchesClusters(Protocol):
 
 
 class _Command(NamedTuple):
+    """An entry of the palette. `other_words`: those that find it besides its text."""
+
     text: str
     help: str
     run: Callable[[], object]
@@ -48,21 +50,25 @@ class _Command(NamedTuple):
     other_words: Sequence[str] = ()
 
     def score(self, words: Sequence[str]) -> float:
-        """0 unless each word begins one of its own: `start` must not find Restart. The description
-        counts only if it has all words, so never together with a name."""
-        own = _words(self.text)
-        scores = [max(_fit(word, own), 0.8 * _fit(word, self.other_words)) for word in words]
+        """Rate how well the typed words match: 0 unless each word begins one of its own: `start`
+        must not find Restart. The description counts only if it has all words, so never together
+        with a name."""
+        own = _split_words(self.text)
+        scores = [
+            max(_rate_match(word, own), 0.8 * _rate_match(word, self.other_words)) for word in words
+        ]
         if all(scores):
             return self.weight * sum(scores)
-        return self.weight * 0.1 * all(_fit(word, _words(self.help)) for word in words)
+        return self.weight * 0.1 * all(_rate_match(word, _split_words(self.help)) for word in words)
 
 
-def _words(text: str) -> list[str]:
-    """Names are there as a whole, and in their parts."""
+def _split_words(text: str) -> list[str]:
+    """Split a text into lower-case words. Names are there as a whole, and in their parts."""
     return [*text.casefold().split(), *re.findall(r"[^\W\d_]+|\d+", text.casefold())]
 
 
-def _fit(typed: str, words: Sequence[str]) -> float:
+def _rate_match(typed: str, words: Sequence[str]) -> float:
+    """Return 1 if one of the words was typed in full, 0.5 if its beginning was, or else 0."""
     return 1.0 if typed in words else 0.5 * any(word.startswith(typed) for word in words)
 
 
@@ -96,12 +102,13 @@ class ClusterCommands(Provider):
         if isinstance(screen := self.screen, MainScreen):
             for word in query.split():
                 if is_list(screen.cluster, word):
-                    return [*_of_typed_list(screen, word, query.casefold().split())]
+                    return [*_offer_for_typed_list(screen, word, query.casefold().split())]
         return []
 
     def _commands(self, words: Sequence[str]) -> Iterator[_Command]:
+        """Yield all commands that may match these words; the caller rates them."""
         if isinstance(screen := self.screen, MainScreen):
-            yield from _of_cluster(screen, words)
+            yield from _offer_for_cluster(screen, words)
             for view in VIEWS:
                 run = partial(screen.action_view, view.NAME)
                 others = (view.NAME, view.TAB.title.lower(), *words_for_label(view.TITLE))
@@ -124,57 +131,109 @@ class ClusterCommands(Provider):
             yield _Command(f"Theme: {theme}", "", partial(setattr, self.app, "theme", theme))
 
 
-def _named(names: Sequence[str], words: Sequence[str]) -> list[str]:
-    """The names that were typed in full; without any, those that contain the last word."""
+def _match_names(names: Sequence[str], words: Sequence[str]) -> list[str]:
+    """Return the names that were typed in full; without any, those that contain the last word."""
     whole = [name for name in names if name.casefold() in words]
     parts = (name for name in names if words and words[-1] in name.casefold())
     return whole or sorted(parts, key=len)[:_MOST_NAMES]
 
 
-def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
-    cluster, here = screen.cluster, screen.selection
-    all_nodes = [node.name for node in cluster.nodes]
-    vms, nodes = _named([vm.id for vm in cluster.vms], words), _named(all_nodes, words)
-    named = [*(Selection(vm=vm) for vm in vms), *map(Selection, nodes)]
-    hosts = {each.name: node.name for node in cluster.nodes for each in node.unmanaged_domains}
-    domains = _named([*hosts], words)
-    for chosen in (*named, *(Selection(hosts[name], domain=name) for name in domains)):
-        name = chosen.vm or chosen.domain or chosen.node or ""
-        kind = "VM" if chosen.vm else "domain" if chosen.domain else "node"
-        text = escape_control(f"Go to {kind} {name}")
-        weight = _GO_TO if name.casefold().startswith(words[-1]) else _USUAL
-        inside = [word for word in words if word in name.casefold()]
-        yield _Command(
-            text, "Select it on the board", partial(screen.go_to, chosen), weight, inside
-        )
-    for node in nodes if len(vms) == 1 and cluster.history_position is None else ():
-        move = partial(screen.controller.move_action.dropped, tuple(vms), node)
-        text = escape_control(f"Move {vms[0]} to {node}")
-        yield _Command(text, "Shows the plan first", move, _USUAL, SPECS["pick_up"].other_words)
-    reboot = screen.controller.actions[ROLLING_REBOOT.name]
-    if isinstance(reboot, RollingRebootAction) and words[1:] and cluster.history_position is None:
+def _offer_for_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
+    """Offer commands for the selection, and for what the words name in the cluster."""
+    cluster = screen.cluster
+    vms = _match_names([vm.id for vm in cluster.vms], words)
+    nodes = _match_names([node.name for node in cluster.nodes], words)
+    resources = _match_names([each.id for each in cluster.resources], words)
+    domain_hosts = _locate_unmanaged_domains(cluster)
+    domains = _match_names(list(domain_hosts), words)
+
+    for vm in vms:
+        yield _offer_go_to(screen, "VM", vm, Selection(vm=vm), words)
+    for node in nodes:
+        yield _offer_go_to(screen, "node", node, Selection(node), words)
+    for domain in domains:
+        chosen = Selection(domain_hosts[domain], domain=domain)
+        yield _offer_go_to(screen, "domain", domain, chosen, words)
+    yield from _offer_moves_and_reboots(screen, vms, nodes, words)
+
+    named = [Selection(vm=vm) for vm in vms]
+    named += [Selection(node) for node in nodes]
+    named += [Selection(resource=resource) for resource in resources]
+    named += [Selection(domain=domain) for domain in domains]
+    # A typed action without a node, such as `evacuate`, is offered for each node.
+    on_all_nodes = bool(words) and not nodes
+    yield from _offer_for_subjects(screen, named, words, on_all_nodes=on_all_nodes)
+    yield from _offer_marking(screen)
+
+
+def _locate_unmanaged_domains(cluster: Cluster) -> dict[str, str]:
+    """Return the node of each domain that has no resource."""
+    return {each.name: node.name for node in cluster.nodes for each in node.unmanaged_domains}
+
+
+def _offer_go_to(
+    screen: MainScreen, kind: str, name: str, chosen: Selection, words: Sequence[str]
+) -> _Command:
+    """Offer to select something. It ranks first if its name begins with the last word."""
+    text = escape_control(f"Go to {kind} {name}")
+    weight = _GO_TO if name.casefold().startswith(words[-1]) else _USUAL
+    inside = [word for word in words if word in name.casefold()]
+    return _Command(text, "Select it on the board", partial(screen.go_to, chosen), weight, inside)
+
+
+def _offer_moves_and_reboots(
+    screen: MainScreen, vms: Sequence[str], nodes: Sequence[str], words: Sequence[str]
+) -> Iterator[_Command]:
+    """Offer to move a single named VM to each named node, and to reboot these nodes."""
+    if screen.cluster.history_position is not None:
+        return  # The past cannot be changed.
+    if len(vms) == 1:
         for node in nodes:
-            text, about = escape_control(f"Reboot node {node}"), "Its VMs move away first"
-            yield _Command(text, about, partial(reboot.begin, here, [node]), _USUAL, ("restart",))
-    named += (Selection(resource=n) for n in _named([r.id for r in cluster.resources], words))
-    named += (Selection(domain=name) for name in domains)
+            move = partial(screen.controller.move_action.dropped, tuple(vms), node)
+            text = escape_control(f"Move {vms[0]} to {node}")
+            yield _Command(text, "Shows the plan first", move, _USUAL, SPECS["pick_up"].other_words)
+    reboot = screen.controller.actions[ROLLING_REBOOT.name]
+    if isinstance(reboot, RollingRebootAction) and len(words) > 1:
+        for node in nodes:
+            begin = partial(reboot.begin, screen.selection, [node])
+            text = escape_control(f"Reboot node {node}")
+            yield _Command(text, "Its VMs move away first", begin, _USUAL, ("restart",))
+
+
+def _offer_for_subjects(
+    screen: MainScreen, named: Sequence[Selection], words: Sequence[str], *, on_all_nodes: bool
+) -> Iterator[_Command]:
+    """Offer each action once for what the query names, for the selection, and perhaps all nodes."""
+    here = screen.selection
+    subjects = [*named, here]
+    if on_all_nodes:
+        subjects += [Selection(node.name) for node in screen.cluster.nodes]
     listed: set[str] = set()
-    for chosen in (*named, here, *map(Selection, all_nodes if words and not nodes else ())):
-        # What is not possible is listed only if it is asked for, and for this subject.
-        is_meant = len(words) > 1 if chosen in named else chosen is here and not named
-        for command in _actions(screen, chosen, _HERE if chosen is here and not named else _USUAL):
-            if command.text not in listed and (is_meant or command.weight > _BARRED):
+    for chosen in subjects:
+        is_default_subject = chosen is here and not named
+        is_meant = is_default_subject or (chosen in named and len(words) > 1)
+        weight = _HERE if is_default_subject else _USUAL
+        for command in _offer_actions(screen, chosen, weight):
+            if command.weight <= _BARRED and not is_meant:
+                continue  # What is not possible is listed only if it is asked for.
+            if command.text not in listed:
                 listed.add(command.text)
                 yield command
-    if here.vm is not None:
-        mark = partial(screen.board.toggle, here.vm)
-        yield _Command(f"Mark: {escape_control(here.vm)}", "Marked VMs move or stop together", mark)
+
+
+def _offer_marking(screen: MainScreen) -> Iterator[_Command]:
+    """Offer to mark the selected VM, and all VMs if the view can."""
+    vm = screen.selection.vm
+    if vm is not None:
+        mark = partial(screen.board.toggle, vm)
+        yield _Command(f"Mark: {escape_control(vm)}", "Marked VMs move or stop together", mark)
     if mark_all := getattr(screen.switcher.view.widget, "action_mark_all", None):
         yield _Command("Mark all", "All VMs that the filter shows", mark_all)
 
 
-def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_Command]:
-    """An impossible action is listed last. Choosing it says why it is not possible."""
+def _offer_actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_Command]:
+    """Offer the actions for one subject. An impossible action is listed last. Choosing it says why
+    it is not possible."""
     for spec in SPECS.values():
         name, action = spec.subject(chosen), screen.controller.actions[spec.name]
         if name is None or (spec.name == START_CLUSTER.name and is_running(screen.cluster)):
@@ -194,7 +253,9 @@ def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_
             yield _Command(escape_control(f"{label}: {name}"), spec.tooltip, run, weight, others)
 
 
-def _of_typed_list(screen: MainScreen, typed: str, words: Sequence[str]) -> Iterator[_Command]:
+def _offer_for_typed_list(
+    screen: MainScreen, typed: str, words: Sequence[str]
+) -> Iterator[_Command]:
     """Offer commands for a list, or else for its completions, or else say what is wrong."""
     cluster = screen.cluster
     completions = complete_list(typed, (vm.id for vm in cluster.vms), list_tags(cluster))
@@ -208,7 +269,7 @@ def _of_typed_list(screen: MainScreen, typed: str, words: Sequence[str]) -> Iter
         return
     label_for = cache(partial(_find_label, cluster))  # The completions share most of their VMs.
     for text, vms in lists.items():
-        yield from _of_list(screen, escape_control(text), vms, words, label_for)
+        yield from _offer_for_vms(screen, escape_control(text), vms, words, label_for)
 
 
 def _find_label(cluster: Cluster, action: str, vm: str) -> str | None:
@@ -218,17 +279,19 @@ def _find_label(cluster: Cluster, action: str, vm: str) -> str | None:
 
 
 def _find_vms(cluster: Cluster, typed: str) -> tuple[str, ...]:
+    """Return the ids of the VMs in a typed list. Raises `Unknown`."""
     names = parse_list(cluster, [typed]).names
     return tuple(dict.fromkeys(find_vm(cluster, name).id for name in names))
 
 
-def _of_list(
+def _offer_for_vms(
     screen: MainScreen,
     text: str,
     vms: tuple[str, ...],
     words: Sequence[str],
     label_for: Callable[[str, str], str | None],
 ) -> Iterator[_Command]:
+    """Offer to mark, move or change these VMs together. `text`: the list that names them."""
     mark = partial(screen.board.toggle, *({*vms} - screen.board.marked))
     yield _Command(f"Mark: {text}", "Marked VMs move or stop together", mark, _HERE)
     if len(words) == 1 or screen.cluster.history_position is not None:

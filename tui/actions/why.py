@@ -12,6 +12,7 @@ from textual.content import Content
 
 from backends.analysis import placement
 from backends.analysis.health.advice import list_causes, omit_told_reasons, omit_told_remainders
+from backends.analysis.health.problems import Health, Problem, Step
 from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
@@ -55,15 +56,17 @@ class _Question:
 
     subject: str
     meant: EventRef | None
+    """The selected event; `None` asks about the latest."""
     now: PlacementReasons | None = None
     past: Explanation | None = None
     state: object = None
     """Of the subject, when it was last asked about."""
     is_asked: bool = False
+    """Whether answers are being fetched."""
 
 
-def _state(cluster: Cluster, subject: str) -> object:
-    """If this changes, the explanation is out of date."""
+def _summarize_state(cluster: Cluster, subject: str) -> object:
+    """Return a value that changes when the explanation of the subject is out of date."""
     if (vm := cluster.vm(subject)) is not None:
         return vm.state, vm.node, vm.constraints, cluster.stale_pacemaker() is None
     return [node.state for node in cluster.nodes], sum(vm.state in UP for vm in cluster.vms)
@@ -103,66 +106,73 @@ class ExplainAction:
         meant = EventRef(*chosen.happening) if chosen.happening is not None else None
         question = _Question(subject, meant)
         # At once: a dialog that opened with the answer would take keys meant for something else.
-        self._runner.ui.show_renewed_text(f"Why {subject}", partial(self._current, question))
+        self._runner.ui.show_renewed_text(f"Why {subject}", partial(self._compose_dialog, question))
 
-    async def _ask(self, question: _Question) -> None:
+    async def _fetch_answers(self, question: _Question) -> None:
+        """Ask the scheduler and the history, and store both answers in the question."""
         try:
             question.now, question.past = await asyncio.gather(
-                self._now(question.subject), self._past(question.subject, question.meant)
+                self._explain_present(question.subject),
+                self._explain_past(question.subject, question.meant),
             )
         finally:
             question.is_asked = False
 
-    def _current(self, question: _Question) -> Shown:
-        """What is said of it by now: while it is read, a timeout comes nearer, or passes."""
-        from tui.actions.why_text import cause_lines, explanation_text, keys_that_help, merge_steps
+    def _compose_dialog(self, question: _Question) -> Shown:
+        """Return the dialog's text and keys as of now: while it is open, a timeout comes nearer, or
+        passes."""
+        from tui.actions.why_text import cause_lines, explanation_text
 
         cluster = self._runner.backend.cluster
-        subject, now, past = question.subject, question.now, question.past
-        state, health = _state(cluster, subject), self._health_monitor.assessment.health
-        if state != question.state and not question.is_asked:
-            question.state, question.is_asked = state, True
-            self._runner.ui.run_in_background(GROUP, partial(self._ask, question), exclusive=True)
-        if (vm := cluster.vm(subject)) is not None:
-            known = placement.of_vm(cluster, vm, None)
-            if vm.node is not None and (known.reasons or known.places):
-                now = known  # Scores are the answer only if there is no other.
-            now = replace(now or PlacementReasons(subject, "", ()), text=known.text)
-        elif (node := cluster.node(subject)) is not None:
-            now = placement.of_node(cluster, node, health.power)
-        at, is_past = moment_of(cluster, self._clock()), cluster.history_position is not None
-        causes = list_causes(health, subject)
-        if is_past:  # nothing can be changed there
-            causes = [replace(cause, steps=()) for cause in causes]
-        causes, helps = merge_steps(
-            causes, () if health.power else keys_that_help(cluster, subject)
-        )
-        wrong = [line for cause in causes for line in cause_lines(health, cause, at)]
-        steps = [*helps, *(step for cause in causes for step in cause.steps)]
+        health = self._health_monitor.assessment.health
+        subject, scored, past = question.subject, question.now, question.past
+        self._ask_if_outdated(question, cluster)
+
+        now = _choose_placement(cluster, health, subject, scored)
+        at = moment_of(cluster, self._clock())
+        causes, other_steps = _list_causes_and_steps(cluster, health, subject)
+        problem_lines: list[Content] = []
+        steps = list(other_steps)
+        for cause in causes:
+            problem_lines += cause_lines(health, cause, at)
+            steps += cause.steps
         keys = {step.key for step in steps if step.key is not None}
+
         if now is not None:
             now = omit_told_reasons(now, causes)
         if past is not None:
-            past = omit_told_remainders(past, causes)
-        if past is not None and (keys - {"c"} or vm is None):
-            # Those keys remove the constraint in a safe order; on a node, `c` has no VM to act on.
-            past = replace(past, remainders=())
-        keys |= {each.key for each in (past.remainders if past else ()) if each.key is not None}
+            past = _trim_remainders(past, causes, keys, is_vm=cluster.vm(subject) is not None)
+            keys |= {each.key for each in past.remainders if each.key is not None}
+
         events = self._session_events.recent
         seen = [each for each in events if each.vm == subject and each.kind in (RESET, RESUMED)]
-        text = explanation_text(now, past, cluster.taken_at, wrong, helps, seen)
+        text = explanation_text(now, past, cluster.taken_at, problem_lines, other_steps, seen)
         if question.is_asked and past is None:
             text = Content("\n\n").join([text, styled("Reading the history …", Tone.MUTED)])
         return text, keys
 
-    async def _now(self, subject: str) -> PlacementReasons | None:
+    def _ask_if_outdated(self, question: _Question, cluster: Cluster) -> None:
+        """Fetch new answers in the background, if the subject has changed since the last ones."""
+        state = _summarize_state(cluster, question.subject)
+        if state == question.state or question.is_asked:
+            return
+        question.state = state
+        question.is_asked = True
+        self._runner.ui.run_in_background(
+            GROUP, partial(self._fetch_answers, question), exclusive=True
+        )
+
+    async def _explain_present(self, subject: str) -> PlacementReasons | None:
+        """Explain where a VM runs, with the scheduler's scores, or the state of a node."""
         cluster = self._runner.backend.cluster
         vm, node = cluster.vm(subject), cluster.node(subject)
         if vm is None:
             return placement.of_node(cluster, node) if node is not None else None
         return await explain_placement(self._runner.backend, cluster, vm)
 
-    async def _past(self, subject: str, meant: EventRef | None) -> Explanation | None:
+    async def _explain_past(self, subject: str, meant: EventRef | None) -> Explanation | None:
+        """Explain the `meant` event, or else the subject's latest; `None` if nothing is
+        recorded."""
         from backends.history.why.explain import explain, recorded_until
         from backends.history.why.latest import explain_latest
 
@@ -176,7 +186,7 @@ class ExplainAction:
         if then is None:  # what has happened since the board was opened counts most
             began = known[0].at if known else self._session_history.usual_since
             began = began if meant is None else min(began, meant.at - BEFORE_S)
-            known = await _recorded_since(record, began) or known
+            known = await _fetch_inputs_since(record, began) or known
         until = then.at + AFTER_S if then is not None else None
         inputs = known if until is None else recorded_until(known, until)
         if not inputs:
@@ -194,8 +204,48 @@ class ExplainAction:
         return advisable(found, cluster)
 
 
-async def _recorded_since(record: ClusterHistory, began: float) -> Sequence[TransitionInput]:
-    """The transition inputs since `began`, with those recorded after the board was opened."""
+def _choose_placement(
+    cluster: Cluster, health: Health, subject: str, scored: PlacementReasons | None
+) -> PlacementReasons | None:
+    """Explain the present state of a VM or a node. `scored`: the scheduler's last answer."""
+    vm = cluster.vm(subject)
+    if vm is not None:
+        known = placement.of_vm(cluster, vm, None)
+        if vm.node is not None and (known.reasons or known.places):
+            return known  # Scores are the answer only if there is no other.
+        return replace(scored or PlacementReasons(subject, "", ()), text=known.text)
+    node = cluster.node(subject)
+    if node is not None:
+        return placement.of_node(cluster, node, health.power)
+    return scored
+
+
+def _list_causes_and_steps(
+    cluster: Cluster, health: Health, subject: str
+) -> tuple[list[Problem], list[Step]]:
+    """Return the problems of the subject, and the helpful steps that belong to none of them."""
+    from tui.actions.why_text import keys_that_help, merge_steps
+
+    causes = list_causes(health, subject)
+    if cluster.history_position is not None:  # The past cannot be changed.
+        causes = [replace(cause, steps=()) for cause in causes]
+    steps = () if health.power else keys_that_help(cluster, subject)
+    return merge_steps(causes, steps)
+
+
+def _trim_remainders(
+    past: Explanation, causes: Sequence[Problem], keys: set[str], *, is_vm: bool
+) -> Explanation:
+    """Remove the advice on earlier causes that is not needed beside the offered `keys`."""
+    if not is_vm:
+        return replace(past, remainders=())  # `c` has no VM to act on.
+    if keys - {"c"}:
+        return replace(past, remainders=())  # Those keys remove the constraint in a safe order.
+    return omit_told_remainders(past, causes)
+
+
+async def _fetch_inputs_since(record: ClusterHistory, began: float) -> Sequence[TransitionInput]:
+    """Fetch the transition inputs since `began`, with those recorded after the board was opened."""
     try:
         await record.ready()
         return await record.span(began)

@@ -197,52 +197,77 @@ def resolve(options: Options) -> Target:
     if "" in options.hosts:
         raise click.UsageError("a HOST is empty")
     path = options.config or default_path()
-    written = _read(path, required=options.config is not None)
-    if written is None and options.cluster:
-        raise BadConfiguration(
-            f"there is no configuration file, so there is no cluster {options.cluster!r}",
-            where=str(path),
-            fix="write one with the cluster in it, or name a HOST",
-        )
-    configuration = written or Configuration()
-    name = options.cluster or (None if options.hosts else configuration.default)
-    entry = None if name is None else _entry(configuration, name, path)
-    update = configuration.update if entry is None or entry.update is None else entry.update
-
-    def file(typed: Path | None, written: str | None) -> Path | None:
-        if typed is not None:
-            return _expanded(str(typed))
-        return None if written is None else path.parent / _expanded(written)
-
+    configuration = _load_configuration(options, path)
+    name, entry = _choose_cluster(options, configuration, path)
     return Target(
-        hosts=entry.hosts if entry else options.hosts,
+        hosts=entry.hosts,
         name=name,
-        read_only=options.read_only
-        or configuration.read_only
-        or (entry is not None and entry.read_only),
-        user=options.user or (entry.user if entry else None),
-        sudo=options.sudo or (entry is not None and entry.sudo),
-        identity=file(options.identity, entry.identity if entry else None),
-        ssh_config=file(options.ssh_config, entry.ssh_config if entry else None),
-        known_hosts=file(options.known_hosts, entry.known_hosts if entry else None),
-        timeout_factor=options.timeout_factor or (entry.timeout_factor if entry else 1.0),
-        log=file(options.log, configuration.log),
+        read_only=options.read_only or configuration.read_only or entry.read_only,
+        user=options.user or entry.user,
+        sudo=options.sudo or entry.sudo,
+        identity=_choose_file(options.identity, entry.identity, path),
+        ssh_config=_choose_file(options.ssh_config, entry.ssh_config, path),
+        known_hosts=_choose_file(options.known_hosts, entry.known_hosts, path),
+        timeout_factor=options.timeout_factor or entry.timeout_factor,
+        log=_choose_file(options.log, configuration.log, path),
         theme=configuration.theme,
-        agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
-        hooks=tuple(_hook(each, path) for each in configuration.hooks),
+        agents=tuple(map(_convert_agent, (*configuration.agents, *entry.agents))),
+        hooks=tuple(_resolve_hook(each, path) for each in configuration.hooks),
         policy=_resolve_policy(options, configuration, entry, path),
-        update=update.strip(),
+        update=_inherit(entry.update, configuration.update).strip(),
         keys=configuration.keys,
         other_clusters=tuple(each for each in configuration.clusters if each != name),
     )
 
 
+def _load_configuration(options: Options, path: Path) -> Configuration:
+    """Read the file. If there is none and no option needs one, return the defaults."""
+    configuration = _read(path, required=options.config is not None)
+    if configuration is not None:
+        return configuration
+    if options.cluster:
+        raise BadConfiguration(
+            f"there is no configuration file, so there is no cluster {options.cluster!r}",
+            where=str(path),
+            fix="write one with the cluster in it, or name a HOST",
+        )
+    return Configuration()
+
+
+def _choose_cluster(
+    options: Options, configuration: Configuration, path: Path
+) -> tuple[str | None, ClusterEntry]:
+    """Return the name and the settings of the cluster. One that is not from the file has no name,
+    and the default settings."""
+    if options.hosts:
+        return None, ClusterEntry(hosts=options.hosts)
+    name = options.cluster or configuration.default
+    if name is None:
+        return None, ClusterEntry(hosts=())  # The cluster that this machine belongs to.
+    return name, _parse_cluster(configuration, name, path)
+
+
+def _choose_file(typed: Path | None, written: str | None, config_path: Path) -> Path | None:
+    """Return the path of an option, or else that of the configuration, relative to its file."""
+    if typed is not None:
+        return _expand_home(str(typed))
+    if written is not None:
+        return config_path.parent / _expand_home(written)
+    return None
+
+
+def _inherit(own: T | None, general: T) -> T:
+    """Return a cluster's own setting, or that for all clusters if it has none."""
+    return general if own is None else own
+
+
 def _resolve_policy(
-    options: Options, configuration: Configuration, entry: ClusterEntry | None, path: Path
+    options: Options, configuration: Configuration, entry: ClusterEntry, path: Path
 ) -> MigrationPolicy:
-    protect = configuration.protect if entry is None or entry.protect is None else entry.protect
-    tune = configuration.tune if entry is None or entry.tune is None else entry.tune
-    pause = configuration.max_pause if entry is None or entry.max_pause is None else entry.max_pause
+    """Decide how to migrate: options come first, then the cluster's table, then the top level."""
+    protect = _inherit(entry.protect, configuration.protect)
+    tune = _inherit(entry.tune, configuration.tune)
+    pause = _inherit(entry.max_pause, configuration.max_pause)
     try:
         pause_ms = None if pause is None else parse_pause_ms(str(pause))
     except ValueError as error:
@@ -255,17 +280,18 @@ def _resolve_policy(
     )
 
 
-def _hook(written: HookEntry, file: Path) -> tuple[str, ...]:
-    """A program without a slash is looked up in PATH; another relative one beside the file, and
-    then in the working directory."""
+def _resolve_hook(written: HookEntry, file: Path) -> tuple[str, ...]:
+    """Return the command of a hook. A program without a slash is looked up in PATH; another
+    relative one beside the file, and then in the working directory."""
     program, *arguments = written.command
     if "/" in program:
-        places = [folder / _expanded(program) for folder in (file.absolute().parent, Path())]
+        places = [folder / _expand_home(program) for folder in (file.absolute().parent, Path())]
         program = str(next(filter(isfile, places), places[0]).absolute())
     return program, *arguments
 
 
-def _agent(written: AgentEntry | str) -> Agent:
+def _convert_agent(written: AgentEntry | str) -> Agent:
+    """Convert an entry of `agents`, which is a name or a table."""
     if isinstance(written, str):
         return Agent(written)
     theirs = {
@@ -311,7 +337,8 @@ def _read(path: Path, *, required: bool) -> Configuration | None:
     return _convert(written, Configuration, str(path), "")
 
 
-def _expanded(file: str) -> Path:
+def _expand_home(file: str) -> Path:
+    """Expand a leading `~`. Raises `BadConfiguration` for an unknown user."""
     try:
         return Path(file).expanduser()
     except (RuntimeError, ValueError) as error:
@@ -333,7 +360,8 @@ def _decode(data: bytes, where: str) -> str:
         ) from error
 
 
-def _entry(configuration: Configuration, name: str, path: Path) -> ClusterEntry:
+def _parse_cluster(configuration: Configuration, name: str, path: Path) -> ClusterEntry:
+    """Find and check the table of one cluster. Raises `BadConfiguration`."""
     table = configuration.clusters.get(name)
     if table is None:
         known = ", ".join(sorted(configuration.clusters)) or "none"
@@ -346,17 +374,18 @@ def _entry(configuration: Configuration, name: str, path: Path) -> ClusterEntry:
 
 
 def _convert(written: object, kind: type[T], where: str, table: str) -> T:
+    """Convert TOML data to `kind`. Raises `BadConfiguration` with the key that is wrong."""
     try:
         return msgspec.convert(written, kind)
     except msgspec.ValidationError as error:
         what, _, place = str(error).partition(" - at `$")
         key = f"{table}{place.rstrip('`')}".replace("[...]", ".NAME").strip(".")
-        text = f"{key}: {_in_words(what)}" if key else _in_words(what)
-        raise BadConfiguration(text, where=where, fix=_how_to_write(what, key, kind)) from error
+        text = f"{key}: {_reword_error(what)}" if key else _reword_error(what)
+        raise BadConfiguration(text, where=where, fix=_advise_on_key(what, key, kind)) from error
 
 
-def _how_to_write(what: str, key: str, kind: type) -> str:
-    """An example of the key. If a key is unknown or missing: the names of all keys."""
+def _advise_on_key(what: str, key: str, kind: type) -> str:
+    """Return an example of the key. If a key is unknown or missing: the names of all keys."""
     name = re.sub(r"\[.*?\]", "", key).rpartition(".")[2]
     if "field" not in what and name in _EXAMPLES:
         return f"write it like {_EXAMPLES[name]}"
@@ -391,7 +420,7 @@ _EXAMPLES = {
 }
 
 
-def _in_words(what: str) -> str:
+def _reword_error(what: str) -> str:
     """Rewrite an error message of msgspec without its type names."""
     types = re.fullmatch(r"Expected `(.+)`, got `(.+)`", what)
     if types is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import get_args
 
 from textual.binding import Binding
@@ -19,10 +19,12 @@ from tui.screens.controller import Controller
 from tui.views.base import AnyView, Tab
 from tui.views.registry import VIEWS
 from widgets.bars.keys import Key
+from widgets.base.selection import Selection
 from widgets.board.targets import why_unmovable
 
 
-def _binding(tab: Tab) -> Binding:
+def _bind_tab(tab: Tab) -> Binding:
+    """Make the binding that opens the first page of a tab."""
     pages = [view for view in VIEWS if tab is view.TAB]
     about = ", ".join(page.TITLE for page in pages) if pages[1:] else pages[0].ABOUT
     action = f"view('{pages[0].NAME}')"
@@ -38,7 +40,7 @@ KEYS: tuple[Binding, ...] = (
             tooltip="Scroll the details down"),
     Binding("K", "scroll_details(-3)", "Details up", id="details.up", show=False,
             tooltip="Scroll the details up"),
-    *map(_binding, Tab),
+    *map(_bind_tab, Tab),
     Binding("tab", "page(1)", "Next page", id="page.next", tooltip="The next page of this tab"),
     Binding("shift+tab", "page(-1)", "Previous page", id="page.before", show=False,
             tooltip="The previous page of this tab"),
@@ -78,6 +80,7 @@ KEYS: tuple[Binding, ...] = (
 )  # fmt: skip
 
 
+_URGENT = tuple(name for name, spec in SPECS.items() if spec.urgent and spec.show)
 _USUAL = ("why", "open_logs", "console", "power", "evacuate", "shell", "filter")
 _FOR_SETTLED_NODES = ("evacuate", "bring_back")
 """Not suggested for a node that is down, or during a rolling reboot."""
@@ -86,57 +89,112 @@ _ALWAYS = ("menu", "palette", "help", "quit")
 
 
 def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator[Key]:
-    """The keys that do something with the selection, the most useful first. The others work too,
-    and say why they do nothing."""
-    chosen, past = view.highlighted(), cluster.history_position is not None
-    vm, monitor = cluster.vm(chosen.vm or ""), controller.health_monitor
-    own = [
-        each
-        for owner in (view.widget, view)
-        for each in own_bindings(type(owner))
-        if each.show or (each.action == "mark_all" and view.filters)
-    ]
-    bindings = {each.id: each for each in (*KEYS, *own_bindings(type(view.app)), *own)}
-    wrong = {each.kind for each in monitor.assessment.health.urgent}
-    names = [
-        *(["page.next"] if sum(each.TAB is view.TAB for each in VIEWS) > 1 else ()),
-        *(name for name, spec in SPECS.items() if spec.urgent and spec.show),
-        *(["confirm_fencing", "why"] if ProblemKind.FENCING_FAILED in wrong else ()),
-        *(["why", "power"] if vm is not None and vm.node is None else ()),
-        *(["cleanup"] if any(each.resource == chosen.vm for each in cluster.failures) else ()),
-        "adopt",
-        *(
-            ["fix"]
-            if vm is not None and vm.live_migration.possible is False and view.TAB is Tab.BOARD
-            else ()
-        ),
-        *(["evacuate"] if vm is None and view.TAB in (Tab.BOARD, Tab.LIST) else ()),
-        *(each.id or "" for each in own if each.action != "mark"),
-        *(["problem.next"] if monitor.assessment.health.urgent or monitor.unread else ()),
-        *_USUAL,
-        *(each.id or "" for each in own),
-        *_ALWAYS,
-    ]
-    if monitor.assessment.health.is_at_rest:
+    """Yield the keys that do something with the selection, the most useful first. The others work
+    too, and say why they do nothing."""
+    chosen = view.highlighted()
+    view_keys = list(_find_view_keys(view))
+    bindings = {each.id: each for each in (*KEYS, *own_bindings(type(view.app)), *view_keys)}
+
+    names = list(_rank_keys(view, view_keys, controller, cluster, chosen))
+    if controller.health_monitor.assessment.health.is_at_rest:
         names = ["start_cluster", *(name for name in names if name not in _FOR_RUNNING_CLUSTERS)]
-    can_move = vm is not None and not past and why_unmovable(cluster, vm) is None
-    for name in dict.fromkeys(filter(bindings.__contains__, names)):
-        binding = bindings[name]
-        label: str | None = binding.description
-        if (spec := SPECS.get(name)) is not None:
-            target = controller.target(name, cluster, chosen)
-            fits = spec.subject(target) is not None
-            if name in _FOR_SETTLED_NODES and (node := cluster.node(target.node or "")):
-                fits &= node.state not in LOST and controller.reboot.action is None
-            fits &= not (past and spec.changes)
-            label = controller.label(name, cluster, chosen) if fits else None
-            if label and name == "abort":
-                subject = cluster.vm(target.vm or "")
-                label = None if subject and unprotected(cluster, subject) else label
-        elif binding.action in ("mark", "pick_up") and not (can_move or chosen.marked):
+
+    has_vms_to_move = _can_move(cluster, chosen) or bool(chosen.marked)
+    for name in dict.fromkeys(names):
+        binding = bindings.get(name)
+        if binding is None:
+            continue
+        if name in SPECS:
+            label = _label_action(name, controller, cluster, chosen)
+        elif binding.action in ("mark", "pick_up") and not has_vms_to_move:
             label = None
+        else:
+            label = binding.description
         if label is not None:
             yield Key(binding.key.partition(",")[0], key_text(binding), label)
+
+
+def _find_view_keys(view: AnyView) -> Iterator[Binding]:
+    """Yield the bindings of a view and its widget that the last line may show."""
+    for owner in (view.widget, view):
+        for binding in own_bindings(type(owner)):
+            if binding.show or (binding.action == "mark_all" and view.filters):
+                yield binding
+
+
+def _rank_keys(
+    view: AnyView,
+    view_keys: Sequence[Binding],
+    controller: Controller,
+    cluster: Cluster,
+    chosen: Selection,
+) -> Iterator[str]:
+    """Yield the ids of bindings, the most useful first. An id may come more than once."""
+    monitor = controller.health_monitor
+    problems = {each.kind for each in monitor.assessment.health.urgent}
+    pages = sum(each.TAB is view.TAB for each in VIEWS)
+    if pages > 1:
+        yield "page.next"
+    yield from _URGENT
+    if ProblemKind.FENCING_FAILED in problems:
+        yield from ("confirm_fencing", "why")
+    yield from _suggest_for_selection(view, cluster, chosen)
+    yield from (each.id or "" for each in view_keys if each.action != "mark")
+    if problems or monitor.unread:
+        yield "problem.next"
+    yield from _USUAL
+    yield from (each.id or "" for each in view_keys)  # This adds the key that marks.
+    yield from _ALWAYS
+
+
+def _suggest_for_selection(view: AnyView, cluster: Cluster, chosen: Selection) -> Iterator[str]:
+    """Yield the actions that the state of the selection calls for."""
+    vm = cluster.vm(chosen.vm or "")
+    if vm is not None and vm.node is None:
+        yield from ("why", "power")
+    if any(each.resource == chosen.vm for each in cluster.failures):
+        yield "cleanup"
+    yield "adopt"
+    if vm is not None and vm.live_migration.possible is False and view.TAB is Tab.BOARD:
+        yield "fix"
+    if vm is None and view.TAB in (Tab.BOARD, Tab.LIST):
+        yield "evacuate"
+
+
+def _can_move(cluster: Cluster, chosen: Selection) -> bool:
+    """Return whether a VM is selected that can be picked up."""
+    vm = cluster.vm(chosen.vm or "")
+    if vm is None or cluster.history_position is not None:
+        return False
+    return why_unmovable(cluster, vm) is None
+
+
+def _label_action(
+    name: str, controller: Controller, cluster: Cluster, chosen: Selection
+) -> str | None:
+    """Return the label of an action's key; `None` if it is not suggested for the selection."""
+    spec = SPECS[name]
+    target = controller.target(name, cluster, chosen)
+    if spec.subject(target) is None:
+        return None
+    if name in _FOR_SETTLED_NODES and _is_unsettled(target.node, controller, cluster):
+        return None
+    if spec.changes and cluster.history_position is not None:
+        return None  # The past cannot be changed.
+    label = controller.label(name, cluster, chosen)
+    if label and name == "abort":
+        vm = cluster.vm(target.vm or "")
+        if vm is not None and unprotected(cluster, vm):
+            return None  # Nothing would keep Pacemaker from restarting the guest.
+    return label
+
+
+def _is_unsettled(name: str | None, controller: Controller, cluster: Cluster) -> bool:
+    """Return whether this is a node that is down, or any node during a rolling reboot."""
+    node = cluster.node(name or "")
+    if node is None:
+        return False
+    return node.state in LOST or controller.reboot.action is not None
 
 
 _EVERYWHERE = (
@@ -160,6 +218,7 @@ _NAVIGATION = ("step", "page", "end", "to_end", "cursor_", "put_back", "targets"
 
 
 def _list_common_keys() -> Iterator[Entry]:
+    """Yield the help's entries for the keys of all views, as the user has bound them."""
     tabs = " ".join(own_key(tab.value) for tab in Tab)
     yield Entry("1…5" if tabs == "1 2 3 4 5" else tabs, "Tabs")
     for entry in _EVERYWHERE:
@@ -174,7 +233,7 @@ def list_view_bindings(view: type[AnyView]) -> list[Binding]:
 
 
 def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
-    """One page for this view; its search knows all."""
+    """Build the help: one page for this view, and a search through the keys of all views."""
 
     def actions(title: str, *scopes: Scope) -> Chapter:
         specs = sorted(SPECS.values(), key=lambda spec: (not spec.view_key, spec.urgent))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from rich.cells import cell_len
 
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
-from backends.model.cluster import Migration, UnmanagedDomain, VMState
+from backends.model.cluster import VM, Migration, UnmanagedDomain, VMState
 from backends.model.replace import replace
 from backends.model.text import (
     UNKNOWN,
@@ -37,6 +37,9 @@ from widgets.base.text import gauge, gauge_parts
 from widgets.board.scene import Card
 
 _UNMANAGED = " no resource "
+_REBOOTED = f"{REBOOTED.glyph} REBOOTED"
+_LOAD_CELLS = 7
+"""Cells that the size of a VM leaves free for its load."""
 _BOTH_SIZES = 24
 """Cells from which a card has vCPUs beside its memory."""
 _WHOLE_UNIT = 17
@@ -61,8 +64,8 @@ def paint_card(
     divided: bool = False,
     spare: int = 0,
 ) -> tuple[Line, ...]:
-    """A card of `lines` lines (1 or 2), each `width` cells wide. `divided`: a line parts it from
-    the card beside it. `spare`: the cells that it has more than the narrowest card. They stay
+    """Paint a card of `lines` lines (1 or 2), each `width` cells wide. `divided`: a line parts it
+    from the card beside it. `spare`: the cells that it has more than the narrowest card. They stay
     empty, so that all columns show the same facts."""
     edge: Span = (" ", Tone.TEXT)
     if ground is Background.CURSOR:
@@ -72,9 +75,9 @@ def paint_card(
     end: Span = ("│", Tone.FAINT) if divided else (" ", Tone.TEXT)
     inner = width - 2 - spare
     if card.migration is not None:
-        texts = _migrating(card, card.migration, inner, lines)
+        texts = _lay_out_migrating(card, card.migration, inner, lines)
     else:
-        texts = _resting(card, inner, lines, marked)
+        texts = _lay_out_resting(card, inner, lines, marked)
     return tuple(
         row(width, [edge, *left], [*right, end], look=look, ground=ground) for left, right in texts
     )
@@ -83,7 +86,7 @@ def paint_card(
 def paint_unmanaged(
     domain: UnmanagedDomain, width: int, lines: int, look: StyleLookup, *, has_cursor: bool
 ) -> tuple[Line, ...]:
-    """A domain for which Pacemaker has no resource."""
+    """Paint a domain for which Pacemaker has no resource."""
     name, size = f"· {domain.name}", f"  {bytes_text(domain.memory_bytes)}"
     texts = [(name, ""), (size, _UNMANAGED)] if lines == 2 else [(name, _UNMANAGED)]
     edge: Span = ("▌", Tone.ACCENT) if has_cursor else (" ", Tone.MUTED)
@@ -95,72 +98,108 @@ def paint_unmanaged(
 
 
 _Spans = tuple[list[Span], list[Span]]
+"""One line of a card: what is aligned to the left, and what to the right."""
 
 
-def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
-    vm = card.vm
-    mark = state_mark(vm)
-    in_words = card.stale or mark is not VM_MARKS[VMState.RUNNING]
+def _lay_out_resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
+    """Return the lines of the card of a VM that does not migrate."""
+    mark = state_mark(card.vm)
     glyph, tone = (STALE_GLYPH, Tone.MUTED) if card.stale else (mark.glyph, mark.tone)
-    title: list[Span] = [(f"{glyph} ", tone), (vm.id, _name_tone(card))]
-    signs: list[Span] = [(f" {badge.glyph}", badge.tone) for badge in badges(vm, card.mobility)]
-    in_full = [(f" {b.glyph} {b.word}".rstrip(), b.tone) for b in badges(vm, card.mobility)]
-    if lines == 2 and _cells([*title, *in_full]) + 2 <= width:
-        signs = in_full
-    if card.queued_for is not None:
-        signs = [] if card.queued_for == vm.node else [_queued(card.queued_for, title, width)]
-    doubted = card.stale and vm.state is not VMState.UNKNOWN
-    word = f"{mark.word}?" if doubted else mark.word
-    percent = None if card.stale else vm.cpu_percent
-    rebooted = f"{REBOOTED.glyph} REBOOTED" if card.restarted_at is not None else ""
-    if marked and lines == 2:
-        signs.append((" ◉", Tone.ACCENT))
+    title: list[Span] = [(f"{glyph} ", tone), (card.vm.id, _choose_name_tone(card))]
+    signs = _choose_badges(card, title, width, lines)
+
+    state: Span | None = None  # A VM that simply runs shows its load instead.
+    if card.stale or mark is not VM_MARKS[VMState.RUNNING]:
+        is_doubted = card.stale and card.vm.state is not VMState.UNKNOWN
+        state = (f" {mark.word}?" if is_doubted else f" {mark.word}", tone)
+
     if lines == 1:
-        if in_words:
-            signs.insert(0, (f" {word.partition(':')[0]}", tone))
-            if _cells([*title, *signs]) > width:
-                signs = signs[:1]  # the name and the state matter more than badges
-        elif rebooted:
-            taken = sum(cell_len(text) for text, _ in (*title, *signs))
-            fits = taken + 1 + cell_len(rebooted) <= width  # the name matters more than the word
-            signs.append((f" {rebooted if fits else REBOOTED.glyph}", REBOOTED.tone))
-        else:
-            load = [(f" {gauge(percent)}", load_tone(percent)), (percent_text(percent), Tone.MUTED)]
-            if width < _WITH_PERCENT:
-                load.pop()
-            if _cells([*title, *signs, *load]) <= width:  # names often differ only at the end
-                signs += load
-        return [(title, signs)]
-    room = width - (len(word) + 3 if in_words else 9)
-    memory = bytes_short(vm.memory_bytes)
-    sizes: tuple[str, ...] = (
-        f"{_count(vm.vcpus)} vCPU {bytes_text(vm.memory_bytes)}",
-        bytes_text(vm.memory_bytes),
-        memory,
-    )
-    # Cards of one width say the same things.
-    sizes = sizes[(width < _BOTH_SIZES) + (width < _WHOLE_UNIT) :]
-    size = next((text for text in sizes if cell_len(text) <= room), "")
+        return [(title, _complete_single_line(card, title, signs, state, width))]
+    if marked:
+        signs.append((" ◉", Tone.ACCENT))
+    return [(title, signs), _lay_out_second_line(card, state, width)]
+
+
+def _choose_badges(card: Card, title: Sequence[Span], width: int, lines: int) -> list[Span]:
+    """Return the signs beside the name: a queued move, or else badges, with words if they fit."""
+    if card.queued_for is not None:
+        if card.queued_for == card.vm.node:
+            return []  # It is already on that node.
+        return [_show_queued_move(card.queued_for, title, width)]
+    own = list(badges(card.vm, card.mobility))
+    if own and lines == 2:
+        with_words = [(f" {badge.glyph} {badge.word}".rstrip(), badge.tone) for badge in own]
+        if _count_cells([*title, *with_words]) + 2 <= width:
+            return with_words
+    return [(f" {badge.glyph}", badge.tone) for badge in own]
+
+
+def _complete_single_line(
+    card: Card, title: Sequence[Span], signs: list[Span], state: Span | None, width: int
+) -> list[Span]:
+    """Return the right side of a one-line card: its signs, and its state, reboot or load."""
+    room = width - _count_cells([*title, *signs])
+    if state is not None:
+        text, tone = state
+        word = text.partition(":")[0]
+        if cell_len(word) > room:
+            return [(word, tone)]  # The name and the state matter more than badges.
+        return [(word, tone), *signs]
+
+    if card.restarted_at is not None:
+        fits = 1 + cell_len(_REBOOTED) <= room  # The name matters more than the word.
+        return [*signs, (f" {_REBOOTED if fits else REBOOTED.glyph}", REBOOTED.tone)]
+
+    percent = card.vm.cpu_percent
+    load = [(f" {gauge(percent)}", load_tone(percent))]
+    if width >= _WITH_PERCENT:
+        load.append((percent_text(percent), Tone.MUTED))
+    if _count_cells(load) > room:
+        return signs  # Names often differ only at the end, so they are not cut for the load.
+    return [*signs, *load]
+
+
+def _lay_out_second_line(card: Card, state: Span | None, width: int) -> _Spans:
+    """Return the VM's size with its state or load, or else when its guest was rebooted."""
+    indent: Span = ("  ", Tone.TEXT)
+    if state is not None:
+        state_text, _ = state
+        size = _describe_size(card.vm, width, room=width - 2 - len(state_text))
+        return [indent, (size, Tone.MUTED)], [state]
+
+    if card.restarted_at is not None:
+        with_time = f"{_REBOOTED} {clock_text(card.restarted_at)[:5]}"
+        text = with_time if cell_len(with_time) <= width - 2 else _REBOOTED
+        return [indent, (text, REBOOTED.tone)], []
+
+    size = _describe_size(card.vm, width, room=width - 2 - _LOAD_CELLS)
+    return [indent, (size, Tone.MUTED)], _show_load(card.vm.cpu_percent, width)
+
+
+def _describe_size(vm: VM, width: int, room: int) -> str:
+    """Return the longest text for the VM's vCPUs and memory that fits into `room` cells."""
     if vm.node is None and vm.vcpus is None and vm.memory_bytes is None:
-        size = UNKNOWN
-    left: list[Span] = [("  ", Tone.TEXT), (size, Tone.MUTED)]
-    if in_words:
-        return [(title, signs), (left, [(f" {word}", tone)])]
-    if rebooted:
-        when = f" {clock_text(card.restarted_at)[:5]}"
-        room = width - 2 - cell_len(rebooted) >= cell_len(when)
-        said: list[Span] = [("  ", Tone.TEXT), (rebooted + when * room, REBOOTED.tone)]
-        return [(title, signs), (said, [])]
-    return [(title, signs), (left, _load(percent, width))]
+        return UNKNOWN
+    # The width of the card decides too, so that cards of one width say the same things.
+    texts = []
+    if width >= _BOTH_SIZES:
+        texts.append(f"{_format_count(vm.vcpus)} vCPU {bytes_text(vm.memory_bytes)}")
+    if width >= _WHOLE_UNIT:
+        texts.append(bytes_text(vm.memory_bytes))
+    texts.append(bytes_short(vm.memory_bytes))
+    return next((text for text in texts if cell_len(text) <= room), "")
 
 
-def _queued(target: str, title: Sequence[Span], width: int) -> Span:
-    """Where it will go, if there is room for that beside its name and its load."""
+def _show_queued_move(target: str, title: Sequence[Span], width: int) -> Span:
+    """Return the sign of a queued move, with its target if that fits beside name and load."""
     whole = (f" {QUEUED.glyph} → {target}", QUEUED.tone)
-    return whole if _cells([*title, whole]) + 6 <= width else (f" {QUEUED.glyph}", QUEUED.tone)
+    return (
+        whole if _count_cells([*title, whole]) + 6 <= width else (f" {QUEUED.glyph}", QUEUED.tone)
+    )
 
 
-def _load(percent: float | None, width: int) -> list[Span]:
+def _show_load(percent: float | None, width: int) -> list[Span]:
+    """Return the CPU load as a number, with a bar on a wide card and a glyph on a narrow one."""
     number = (percent_text(percent), Tone.TEXT if percent is not None else Tone.MUTED)
     if width < _WIDE - 2:
         return [(f" {gauge(percent)}", load_tone(percent)), number]
@@ -174,62 +213,65 @@ def _load(percent: float | None, width: int) -> list[Span]:
     ]
 
 
-def _migrating(card: Card, migration: Migration, width: int, lines: int) -> list[_Spans]:
-    """Source and target show the same copy."""
+def _lay_out_migrating(card: Card, migration: Migration, width: int, lines: int) -> list[_Spans]:
+    """Return the lines of a migrating VM's card. Source and target show the same progress."""
     mark = VM_MARKS[VMState.MIGRATING]
     percent = migration.percent
     title: list[Span] = [
         (f"{ARRIVING_GLYPH if card.arriving else mark.glyph} ", mark.tone),
-        (card.vm.id, Tone.MUTED if card.arriving else _name_tone(card)),
+        (card.vm.id, Tone.MUTED if card.arriving else _choose_name_tone(card)),
         (f" ← {migration.source}" if card.arriving else f" → {migration.target or '?'}", mark.tone),
     ]
     number: list[Span] = [(f" {percent_text(percent)}", Tone.STRONG)]
-    if signs := _signs(card, migration):
+    if signs := _list_migration_signs(card, migration):
         if lines == 2:
-            return [(title, number), _signed(signs, migration, card.forecast, width)]
-        return [(title, _fitting(signs, number, title, width))]
+            return [(title, number), _lay_out_sign_line(signs, migration, card.forecast, width)]
+        return [(title, _choose_fitting_sign(signs, number, title, width))]
     if lines == 1:
-        room = width - _cells(title) - _cells(number)
+        room = width - _count_cells(title) - _count_cells(number)
         filled, empty = gauge_parts(percent, 5 if room >= 6 else 0)  # where to is told first
         gap = " " if filled or empty else ""
         return [(title, [(f"{gap}{filled}", mark.tone), (empty, Tone.FAINT), *number])]
     if percent is None or percent >= 100:
         left: list[Span] = [("  ", Tone.TEXT), (migration.activity, mark.tone)]
         return [(title, number), (left, [])]
-    numbers = _progress(migration, card.forecast, width - 2 - _SHORTEST_BAR)
-    room = width - 2 - _cells(numbers)
+    numbers = _show_progress(migration, card.forecast, width - 2 - _SHORTEST_BAR)
+    room = width - 2 - _count_cells(numbers)
     filled, empty = gauge_parts(percent, min(32, room))
     left = [("  ", Tone.TEXT), (filled, mark.tone), (empty, Tone.FAINT)]
     return [(title, number), (left, numbers)]
 
 
-def _signed(
+def _lay_out_sign_line(
     signs: Sequence[Span], migration: Migration, forecast: Forecast | None, width: int
 ) -> _Spans:
-    """The second line with the sign in place of the bar and the deadline."""
-    sign = next((each for each in signs if _cells([each]) < width), signs[-1])
-    numbers = _progress(replace(migration, deadline_s=None), forecast, width - 1 - _cells([sign]))
+    """Return the second line with the sign in place of the bar and the deadline."""
+    sign = next((each for each in signs if _count_cells([each]) < width), signs[-1])
+    numbers = _show_progress(
+        replace(migration, deadline_s=None), forecast, width - 1 - _count_cells([sign])
+    )
     return [(" ", Tone.TEXT), sign], numbers
 
 
-def _fitting(
+def _choose_fitting_sign(
     signs: Sequence[Span], number: list[Span], title: Sequence[Span], width: int
 ) -> list[Span]:
-    """The longest sign that leaves the title whole; else one that leaves the VM's name."""
+    """Return the longest sign that leaves the title whole; else one that leaves the VM's name."""
     for sign in signs:
-        if _cells([*title, sign, *number]) <= width:
+        if _count_cells([*title, sign, *number]) <= width:
             return [sign, *number]
-    name = _cells(title[:2])
-    return [next((each for each in signs if name + _cells([each]) <= width), signs[-1])]
+    name = _count_cells(title[:2])
+    return [next((each for each in signs if name + _count_cells([each]) <= width), signs[-1])]
 
 
-def _cells(spans: Sequence[Span]) -> int:
+def _count_cells(spans: Sequence[Span]) -> int:
+    """Return the width of these spans in terminal cells."""
     return sum(cell_len(text) for text, _ in spans)
 
 
-def _signs(card: Card, migration: Migration) -> list[Span]:
-    """What to know of a copy besides its progress, the longest wording first: that it is guarded,
-    late or stalled, and how long until its guest is rebooted."""
+def _list_migration_signs(card: Card, migration: Migration) -> list[Span]:
+    """List what to know of a copy besides its progress, the longest wording first: that it is
+    guarded, late or stalled, and how long until its guest is rebooted."""
     forecast = card.forecast
     mark = FORECAST_MARKS[forecast.kind] if forecast is not None and forecast.bad else None
     if card.vm.maintenance:
@@ -247,9 +289,9 @@ def _signs(card: Card, migration: Migration) -> list[Span]:
     return [(f" {mark.glyph} {word}", Tone.BAD) for word in words]
 
 
-def _progress(migration: Migration, forecast: Forecast | None, room: int) -> list[Span]:
-    """The rate and the time left, as far as there is room. A timeout that threatens takes the place
-    of the rate."""
+def _show_progress(migration: Migration, forecast: Forecast | None, room: int) -> list[Span]:
+    """Return the rate and the time left, as far as there is room. A timeout that threatens takes
+    the place of the rate."""
     rate, deadline_s = migration.rate_bytes_per_s, migration.deadline_s
     left_s, is_rough = time_left_s(migration, forecast)
     tone = Tone.BAD if forecast is not None and forecast.bad else Tone.TEXT
@@ -263,12 +305,12 @@ def _progress(migration: Migration, forecast: Forecast | None, room: int) -> lis
         dot = " ·" if left else ""
         ways = [[(f" {text(rate)}{dot}", Tone.MUTED), *left] for text in (rate_text, rate_short)]
     ways += [left, [(time, tone)] if left else []]
-    return next((way for way in ways if _cells(way) <= room), [])
+    return next((way for way in ways if _count_cells(way) <= room), [])
 
 
 def time_left_s(migration: Migration, forecast: Forecast | None) -> tuple[float | None, bool]:
-    """Seconds until a copy ends, and whether they are only those of its current pass: how many
-    passes will follow is not known at first."""
+    """Return the seconds until a copy ends, and whether they are only those of its current pass:
+    how many passes will follow is not known at first."""
     if forecast is not None and (forecast.bad or forecast.eta_s is not None):
         return forecast.eta_s, False
     if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
@@ -276,11 +318,13 @@ def time_left_s(migration: Migration, forecast: Forecast | None) -> tuple[float 
     return migration.remaining_bytes / migration.rate_bytes_per_s, True
 
 
-def _name_tone(card: Card) -> Tone:
+def _choose_name_tone(card: Card) -> Tone:
+    """Return the tone of the VM's name: muted if it is stopped, or its state is old."""
     if card.stale or card.vm.state is VMState.STOPPED:
         return Tone.MUTED
     return Tone.STRONG
 
 
-def _count(number: int | None) -> str:
+def _format_count(number: int | None) -> str:
+    """Format a number that may not be known."""
     return str(number) if number is not None else UNKNOWN

@@ -87,49 +87,23 @@ def build_cards(
 
     So is a whole column: of 2,000 VMs few change from one state to the next.
     """
-    terms = parse_filter(filter_text)
-    migrations = {migration.vm: migration for migration in cluster.migrations}
-    cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
-    cards_on[None] = []
-    totals = dict.fromkeys(cards_on, 0)
-    moved = still_moved(cluster)
-    vms = cluster.vms
-    if moved:
-        vms = tuple([without_preference(vm) if vm.id in moved else vm for vm in vms])
-    for place in natural_order(tuple([vm.id for vm in vms])):
-        vm = vms[place]
-        home = vm.node if vm.node in cards_on else None
-        totals[home] += 1
-        if terms and not _matches(vm, terms, assessment):
-            continue
-        cards_on[home].append(vm)
-        migration = migrations.get(vm.id) if migrations else None
-        if migration is not None and migration.target != home and migration.target in cards_on:
-            cards_on[migration.target].append((vm, migration))
-    cards_on[None].sort(key=lambda vm: isinstance(vm, tuple) or not (is_down(vm) or vm.found_on))
+    inputs = _gather_card_inputs(cluster, before, assessment)
+    cards_on, totals = _sort_into_columns(cluster, filter_text, inputs)
     silent = silent_nodes(cluster)
-    alike = replace(assessment, forecasts={}) == replace(before.assessment, forecasts={})
-    moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
-    moving.update(assessment.forecasts, before.assessment.forecasts)
-    their_nodes = {vm.node if vm.node in cards_on else None for vm in map(cluster.vm, moving) if vm}
-    inputs = _CardInputs(
-        migrations,
-        assessment,
-        alike,
-        moving,
-        cluster.stale_pacemaker() is not None and not assessment.health.is_at_rest,
-    )
+    moving_vms = filter(None, map(cluster.vm, inputs.moving))
+    with_moving_vms = {vm.node if vm.node in cards_on else None for vm in moving_vms}
+
     by_node = {}
-    for name, those in cards_on.items():
-        column_cards, stale = before.by_node.get(name, ColumnCards()), name in silent
-        if (
-            not alike
-            or name in their_nodes
-            or column_cards.stale != stale
-            or column_cards.cards_on != those
-        ):
-            column_cards = _column_cards(column_cards, those, stale, inputs)
-        by_node[name] = column_cards
+    for name, placed in cards_on.items():
+        column = before.by_node.get(name, ColumnCards())
+        stale = name in silent
+        is_unchanged = (
+            inputs.alike
+            and name not in with_moving_vms
+            and column.stale == stale
+            and column.cards_on == placed
+        )
+        by_node[name] = column if is_unchanged else _build_column(column, placed, stale, inputs)
     return BoardCards(by_node, totals, assessment, cluster.migrations)
 
 
@@ -141,12 +115,69 @@ class _CardInputs(Struct, frozen=True):
     alike: bool
     """Whether all of it is as before, except for the VMs in `moving`."""
     moving: Collection[str]
+    """The VMs that have a migration or a forecast, or had one before."""
     stale: bool
+    """Whether Pacemaker has unexpectedly stopped answering."""
 
 
-def _column_cards(
+def _gather_card_inputs(
+    cluster: Cluster, before: BoardCards, assessment: Assessment
+) -> _CardInputs:
+    """Collect what all cards depend on, and compare it with that of the cards `before`."""
+    moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
+    moving.update(assessment.forecasts, before.assessment.forecasts)
+    return _CardInputs(
+        migrations={migration.vm: migration for migration in cluster.migrations},
+        assessment=assessment,
+        alike=replace(assessment, forecasts={}) == replace(before.assessment, forecasts={}),
+        moving=moving,
+        stale=cluster.stale_pacemaker() is not None and not assessment.health.is_at_rest,
+    )
+
+
+def _sort_into_columns(
+    cluster: Cluster, filter_text: str, inputs: _CardInputs
+) -> tuple[dict[str | None, list[Placed]], dict[str | None, int]]:
+    """Return the VMs that each column shows, and how many it has without the filter."""
+    terms = parse_filter(filter_text)
+    migrations = inputs.migrations
+    cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
+    cards_on[None] = []
+    totals = dict.fromkeys(cards_on, 0)
+    vms = _hide_preferences_of_moves(cluster)
+    for place in natural_order(tuple([vm.id for vm in vms])):
+        vm = vms[place]
+        home = vm.node if vm.node in cards_on else None
+        totals[home] += 1
+        if terms and not _matches_filter(vm, terms, inputs.assessment):
+            continue
+        cards_on[home].append(vm)
+        migration = migrations.get(vm.id) if migrations else None
+        if migration is not None and migration.target != home and migration.target in cards_on:
+            cards_on[migration.target].append((vm, migration))
+    cards_on[None].sort(key=_needs_attention, reverse=True)
+    return cards_on, totals
+
+
+def _hide_preferences_of_moves(cluster: Cluster) -> tuple[VM, ...]:
+    """Return the VMs without the preferences of moves that are still under way."""
+    moved = still_moved(cluster)
+    if not moved:
+        return cluster.vms
+    return tuple([without_preference(vm) if vm.id in moved else vm for vm in cluster.vms])
+
+
+def _needs_attention(placed: Placed) -> bool:
+    """Return whether a VM that is on no node should run, or was found running."""
+    if isinstance(placed, tuple):
+        return False  # It migrates to a node that is not known.
+    return is_down(placed) or bool(placed.found_on)
+
+
+def _build_column(
     before: ColumnCards, cards_on: list[Placed], stale: bool, inputs: _CardInputs
 ) -> ColumnCards:
+    """Make the cards of one column, and reuse those of `before` that are still right."""
     alike = inputs.alike and before.stale == stale
     known: Mapping[CardKey, Card] = {}
     cards = []
@@ -157,12 +188,12 @@ def _column_cards(
             known = known or {each.key: each for each in before.cards}
             card = known.get((vm.id, bool(migration)))
         if migration is not None:
-            card = _card(
+            card = _reuse_or_make_card(
                 card, vm, migration, True, inputs.stale, inputs.assessment.forecasts.get(vm.id)
             )
         elif not alike or card is None or card.vm is not vm or vm.id in inputs.moving:
             old = is_stale(vm, node_silent=stale, pacemaker_silent=inputs.stale)
-            card = _card(
+            card = _reuse_or_make_card(
                 card, vm, inputs.migrations.get(vm.id), False, old, *inputs.assessment.of(vm)
             )
         if card.grade is not Grade.FINE:
@@ -171,7 +202,7 @@ def _column_cards(
     return ColumnCards(cards_on, stale, tuple(cards), worst)
 
 
-def _card(
+def _reuse_or_make_card(
     before: Card | None,
     vm: VM,
     migration: Migration | None,
@@ -183,7 +214,7 @@ def _card(
     restarted_at: float | None = None,
     queued_for: str | None = None,
 ) -> Card:
-    """The card from before, if a new one would equal it.
+    """Return the card from before, if a new one would equal it.
 
     Problems of a VM are shown where it runs, not where it arrives.
     """
@@ -202,7 +233,8 @@ def _card(
     return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
 
 
-def _matches(vm: VM, terms: Iterable[Term], assessment: Assessment) -> bool:
+def _matches_filter(vm: VM, terms: Iterable[Term], assessment: Assessment) -> bool:
+    """Return whether the filter shows this VM."""
     words = [*list_words(vm), *assessment.addresses.get(vm.id, ())]
     if vm.id in assessment.last_restarts:
         words.append("rebooted restarted")
@@ -297,11 +329,12 @@ def make_scene(
     *,
     filtered: bool = False,
 ) -> Scene:
+    """Make a column for each node, and a last one if some VMs run nowhere."""
     stale = cluster.stale_pacemaker()
     old_libvirt = {entry.node: entry for entry in cluster.stale if entry.source == "libvirt"}
     health = board_cards.assessment.health
     columns = []
-    for node in _in_order(cluster.nodes):
+    for node in _sort_nodes(cluster.nodes):
         column_cards, total = board_cards.by_node[node.name], board_cards.totals[node.name]
         if node.kind is NodeKind.GUEST and not total and not column_cards.cards:
             continue
@@ -312,7 +345,7 @@ def make_scene(
         if resting := health.describe_resting(node.name):
             node, numbers_known = replace(node, is_dc=False), False
         elif node.state in SILENT and not stale:
-            trouble = _fencing_text(cluster, node)
+            trouble = _describe_fencing(cluster, node)
         elif not numbers_known:
             trouble = f"libvirt: unreachable since {moment_text(libvirt_since, cluster.taken_at)}"
         elif stale:
@@ -348,8 +381,8 @@ def put_matches_first(scene: Scene) -> Scene:
     return replace(scene, columns=tuple(columns))
 
 
-def _fencing_text(cluster: Cluster, node: Node) -> str | None:
-    """What fencing has done about a node that is gone."""
+def _describe_fencing(cluster: Cluster, node: Node) -> str | None:
+    """Say what fencing has done about a node that is gone."""
     entries = [entry for entry in cluster.fencing if entry.node == node.name]
     last = max(entries, key=lambda entry: entry.at or 0.0, default=None)
     if node.state is NodeState.UNCLEAN:
@@ -359,7 +392,7 @@ def _fencing_text(cluster: Cluster, node: Node) -> str | None:
     return f"last fenced {completed_text(last, cluster.taken_at)}"
 
 
-def _in_order(nodes: tuple[Node, ...]) -> list[Node]:
-    """By kind, then by name."""
+def _sort_nodes(nodes: tuple[Node, ...]) -> list[Node]:
+    """Sort nodes by kind, then by name."""
     named = [nodes[place] for place in natural_order(tuple(node.name for node in nodes))]
     return sorted(named, key=lambda node: _KIND_ORDER[node.kind])
