@@ -170,6 +170,7 @@ def test_a_confirmed_fencing_brings_the_vms_back(vmferry):
     assert site.locate_guests()["db-replica"] in ("alpha", "bravo", "charlie")
 
 
+@pytest.mark.thorough
 def test_our_column_beside_pcs_and_crm_works(vmferry):
     site, untried = Site(vmferry, "by-hand"), set(ROWS)
 

@@ -88,6 +88,7 @@ async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, 
     assert "the migration of web1 was aborted" in str(error)
 
 
+@pytest.mark.thorough
 async def test_a_restart_that_the_plan_warned_of_is_reported_as_such(journal):
     async with calm() as backend:
         companion = backend.world.guest("dns1")
