@@ -56,7 +56,7 @@ class _ResultHolder:
 
     @property
     def summary(self) -> str | None:
-        """What a workflow that has ended said of itself as a whole, rather than of one VM."""
+        """The finished workflow's success message, unless that is about a single VM."""
         if self.has_ended and self.result is not None and not self.result.vm:
             return self.result.text
         return None
@@ -91,7 +91,8 @@ def _require_goal(proposal: AnyProposal, result: Progress | None) -> None:
 
 
 def _update_result(result: Progress, cluster: Cluster) -> Progress:
-    """Return the last line: the result, preceded by what has happened to its VM since."""
+    """Return the success message, preceded by its VM's present state if the VM has moved or stopped
+    since."""
     places = {result.vm: result.node} if result.node else {}
     news = describe_news(places, cluster)
     if not news:
@@ -123,7 +124,8 @@ def _describe_past(result: Progress) -> str:
 async def safe_path(
     proposal: AnyProposal, consent: Consent, report: ProgressCallback
 ) -> AsyncIterator[Run]:
-    """Check consent and facts, and yield a supervised `Run` whose guests are checked at its end."""
+    """Check the operator's consent, repeat the plan's safety checks, and yield the `Run` that sends
+    commands. Supervise its migrations, and verify afterwards that no guest came to harm."""
     backend, journal = proposal.context.backend, proposal.context.journal
     actions, stopped = proposal.work.actions, proposal.stakes.stopped
     async with start_operation(backend, journal, report) as run:

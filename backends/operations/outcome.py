@@ -75,8 +75,8 @@ def list_places(cluster: Cluster) -> dict[str, str | None]:
 
 
 def note_setbacks(error: VmferryError, cluster: Cluster, vm: str | None = None) -> list[Setback]:
-    """Return the setbacks of an error that was raised in this cluster state. `vm`: the only one
-    that it is about."""
+    """Pair an error with the node of each VM now, so that the final message can tell whether it is
+    outdated. `vm`: the only VM that the error is about."""
     if isinstance(error, _Concluded):
         return [*error.setbacks]
     places = list_places(cluster)
@@ -93,7 +93,7 @@ class Conclusion(Struct, frozen=True):
 
 
 def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]) -> Conclusion:
-    """Sum up the setbacks of an operation on these VMs."""
+    """Combine an operation's errors into its final message: the present state, and one cause."""
     only = join_errors([each.error for each in setbacks])
     if not isinstance(only, WorkflowFailed):
         return Conclusion(only)  # its kind decides the exit code
@@ -110,8 +110,8 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
 def _divide_setbacks(
     setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
 ) -> tuple[list[VmferryError], list[Setback]]:
-    """Return what is true now, and its causes, the best one first. A setback whose VMs have moved
-    since is only a cause."""
+    """Split an operation's errors into those that describe the present state, and those that
+    explain it, the best first. An error whose VMs have moved since only explains."""
     states: list[VmferryError] = []
     causes: list[Setback] = []
     for each in setbacks:

@@ -132,10 +132,8 @@ def _why_left_alone(intent: Intent, began_here: bool | None, *, can_ask: bool) -
 
 
 def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
-    """Return whether the entry's operation began on this cluster.
-
-    `None` if the names fit, but neither a recorded operation nor one of its time proves it.
-    """
+    """Return whether the journaled operation began on this cluster; `None` if the names fit, but
+    Pacemaker's operation history does not prove it."""
     intent = entry.intent
     if (same := recognizes(intent, cluster)) is not None:
         return same
@@ -177,8 +175,8 @@ def _has_history_of_same_time(cluster: Cluster, entry: JournalEntry) -> bool:
 
 
 def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
-    """Whether one of its VMs was moved to its target, has a constraint for that node, or has a
-    maintenance attribute that this workflow may have set."""
+    """Return whether the cluster shows an effect of the interrupted operation on one of its VMs: a
+    migration to the target, a location constraint for it, or a changed `maintenance` attribute."""
     before = intent.maintenance if isinstance(intent, VMIntent) else None
     for part in intent.parts:
         if (vm := cluster.vm(part.vm)) is None:
@@ -195,7 +193,8 @@ def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
 
 
 async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
-    """Finish one workflow, check all guests, and release the entry. Raises `VmferryError`."""
+    """Finish an interrupted operation, check that no guest came to harm, and unlock its journal
+    entry. Raises `VmferryError`."""
     intent, cluster, journal = entry.intent, backend.cluster, Journal(entry.path.parent)
     spec, vm = spec_of(intent), intent.resource
     try:

@@ -101,7 +101,8 @@ class Silence:
         self._answered_at = time.monotonic()
 
     def take(self, cluster: Cluster) -> None:
-        """Raise `WorkflowFailed` if the silence has lasted for `LOST_AFTER_S`."""
+        """Note whether Pacemaker answers. Raise `WorkflowFailed` if it has not for
+        `LOST_AFTER_S`."""
         if (silence := cluster.stale_pacemaker()) is None:
             self._answered_at = time.monotonic()
         elif (silent_s := time.monotonic() - self._answered_at) > stretch(LOST_AFTER_S):

@@ -19,7 +19,7 @@ _SHORTFALLS = {
 
 
 def summarize(checklist: Checklist, now: float) -> str:
-    """Return the summary, which is empty if the checklist has no lines."""
+    """Sum up a finished operation in one line; empty if its checklist has no lines."""
     if not checklist.items:
         return ""
     took = span_text(now - checklist.began_at)
@@ -47,8 +47,7 @@ def _describe_shortfalls(trips: Sequence[Trip]) -> Iterator[str]:
 
 
 def _summarize_turns(checklist: Checklist, took: str) -> str:
-    """Sum up an operation on nodes by its duration and migrations. Its own last line names the
-    nodes, of earlier runs too."""
+    """Sum up a node-by-node operation by its duration and number of live migrations."""
     trips = [each for each in checklist.log if isinstance(each, Trip)]
     live = [trip for trip in trips if trip.status is Status.DONE and trip.was_live]
     migrations = "migration" if len(live) == 1 else "migrations"
@@ -56,7 +55,7 @@ def _summarize_turns(checklist: Checklist, took: str) -> str:
 
 
 def _describe_pause(live: list[Trip]) -> str:
-    """Return the clause about the longest pause; empty unless all pauses are known."""
+    """Return the clause about the longest migration downtime; empty unless all are known."""
     pauses_ms = [trip.result.pause_ms if trip.result else None for trip in live]
     if not pauses_ms or None in pauses_ms:
         return ""  # The one that is not known may be the longest.

@@ -164,7 +164,8 @@ def _advance_vm(checklist: Checklist, progress: Progress, vm: VM, cluster: Clust
 def _take_step(
     checklist: Checklist, progress: Progress, step: TurnStep, cluster: Cluster
 ) -> Checklist:
-    """Show the next step of a node's turn: update its line, and replace the lines of the VMs."""
+    """Update the checklist when a node-by-node operation reaches its next step: change the node's
+    line, and list the VMs that this step moves."""
     checklist = _close_trips(checklist, cluster)
     trips = _plan_trips(checklist, step.targets, cluster)
     checklist = replace(checklist, vms=trips, step="")
@@ -180,7 +181,7 @@ def _take_step(
 
 
 def _without_name(text: str, node: str) -> str:
-    """Shorten a text for the line of a node, which begins with its name."""
+    """Remove the node's name from a text, since its checklist line already begins with it."""
     name = re.escape(node)
     return re.sub(rf"^{name} (is )?| {name}(?=[ ,]|$)", "", text, count=1)
 
@@ -201,7 +202,7 @@ def _close_trips(checklist: Checklist, cluster: Cluster) -> Checklist:
 
 
 def _put_trips(checklist: Checklist, trips: Iterable[Trip]) -> Checklist:
-    """Replace or add these lines, and log each end once."""
+    """Replace or add these VMs' checklist lines, and log those that have just finished."""
     by_name = {trip.name: trip for trip in checklist.vms}
     ended = []
     for trip in trips:

@@ -73,7 +73,7 @@ def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
 
 
 def close_trip(trip: Trip, cluster: Cluster) -> Trip:
-    """Return the last line of a VM. An arrival counts only if it still holds."""
+    """Return a VM's final checklist line, judged by its state when the operation ends."""
     vm = cluster.vm(trip.name)
     if vm is None or cluster.stale_pacemaker() is not None:
         is_known = trip.status.has_ended

@@ -30,7 +30,8 @@ _MOST_ROUNDS = 4
 
 
 class Bystanders(Struct, frozen=True):
-    """The resources to hold during a probe, and what the holds cannot prevent."""
+    """The resources that need maintenance mode while another one is reprobed, and what Pacemaker
+    does even so."""
 
     holds: tuple[Hold, ...]
     actions: tuple[Action, ...]
@@ -47,9 +48,13 @@ async def find_bystanders(
     most: int | None = None,
     holds_migrations: bool = False,
 ) -> Bystanders:
-    """Find the resources to hold while `resource` is probed, up to `most`. `commands_with` builds
-    the probe commands with given holds around them. `holds_migrations`: also hold VMs that would
-    begin to migrate, so that they can be checked first. Raises what `Backend.simulate` raises."""
+    """Find the other resources that need temporary maintenance mode, because Pacemaker would stop
+    or move them while `resource` is reprobed.
+
+    `commands_with` wraps the probe commands in maintenance mode for the given resources. `most`
+    limits their number. `holds_migrations`: include VMs that would begin to migrate, so that they
+    can be checked first. Raises what `Backend.simulate` raises.
+    """
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
     actions = await predict_side_effects(backend, commands_with(holds))
@@ -71,15 +76,19 @@ async def find_bystanders(
 def _find_disturbed(
     cluster: Cluster, actions: Collection[Action], lasting: Iterable[Action]
 ) -> set[str]:
-    """Return the resources with an action that the end state does not call for, and the VMs whose
-    migration would turn into a restart. Where a fence device runs does not matter."""
+    """Return the resources that Pacemaker acts on only because of an intermediate state, and the
+    VMs whose migration would turn into a restart. Fence devices are ignored.
+
+    `lasting`: the actions that the final state calls for.
+    """
     broken = (a for a in actions if a.kind in INTERRUPTING and cluster.migration(a.resource))
     names = {a.primitive for a in (*drop_pending(actions, lasting), *broken) if not a.is_blocked}
     return names - {each.id for each in cluster.resources if each.is_fence_device}
 
 
 def plan_hold(cluster: Cluster, name: str) -> Hold | None:
-    """Return the hold for a resource; `None` if no command can put it into maintenance mode."""
+    """Plan temporary maintenance mode for a resource, or for its clone or bundle. Return `None` if
+    it is in maintenance mode already, or cannot be put into it."""
     if (vm := cluster.vm(name)) is not None:
         if vm.orphan or vm.maintenance or vm.settings.maintenance_in_the_way:
             return None

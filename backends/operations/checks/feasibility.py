@@ -107,7 +107,8 @@ async def require_live(
     does_not_fit: Collection[str] = (),
     unchecked: Collection[str] = (),
 ) -> None:
-    """Ask the nodes whether these moves would fail now, and report what could not be checked.
+    """Raise `Refused` if fresh checks on the nodes show that migrating these VMs to their targets
+    would fail or lose data. Report what could not be checked.
 
     `confirmed`: the VMs that are refused only for the sake of their data.
     `does_not_fit`: the VMs whose plan says that the target has too little memory.
@@ -153,10 +154,8 @@ async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> No
 
 
 def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
-    """Return the actions that take a VM to another node: live, or by a stop here and a start there.
-
-    The recovery from a lost node is none: nothing can be asked there, and nothing kept.
-    """
+    """Return the actions that take a VM to another node, live or by a restart. Recoveries from a
+    lost node are left out, since nothing can be checked there."""
     lost = {node.name for node in cluster.nodes if node.state in LOST}
     moves = []
     for action in actions:
@@ -170,7 +169,8 @@ def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...
 
 
 async def _find_stale_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Unchecked, ...]:
-    """Return a doubt for each stopped VM that may not find its newest data where it starts."""
+    """Check the stopped VMs that would start on another node than their last, and return an entry
+    for each whose disk replica there may be outdated."""
     targets = {}
     for action in actions:
         vm = backend.cluster.vm(action.resource)
@@ -194,8 +194,8 @@ async def _update_report(
     is_fresh: bool = False,
     in_turns: bool = False,
 ) -> Report:
-    """Repeat the checks whose results change quickly. Retry once if a storage check has no
-    answer."""
+    """Return the doctor's report with fresh results for these migrations. Retry once if a storage
+    check gets no answer."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.recheck import check_migrations
 
@@ -214,7 +214,7 @@ async def _update_report(
 
 
 async def _require_no_hung_libvirt(backend: Backend, moves: Sequence[Action]) -> None:
-    """Raise `Refused` for a hung libvirt, which may only have been slow when the plan was made."""
+    """Raise `Refused` if libvirt hangs on a node that takes part in these moves."""
     names = find_acting_nodes(backend.cluster, moves)
     cluster = await backend.wait_for_libvirt(names)
     for node in cluster.nodes:
@@ -269,7 +269,8 @@ def _make_busy_error(vm: str, job: Finding) -> GuestBusy:
 
 
 def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action]) -> Iterator[str]:
-    """Name the faults where a VM is restarted, unless Pacemaker starts resources for it."""
+    """Warn of VMs that move by a restart and may fail to start on their target. Skip targets where
+    Pacemaker also starts other resources, which may supply what is missing."""
     prepared = {action.target for action in actions if cluster.vm(action.resource) is None}
     for move in find_moves(cluster, actions):
         if move.kind is not ActionKind.MIGRATE and move.target not in prepared:

@@ -1,4 +1,7 @@
-"""Decide whether a hold may end. `judge_release` is the only place that has this policy."""
+"""Decide whether a hold, vmferry's temporary maintenance mode on a resource, may end.
+
+`judge_release` is the only place that has this policy.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,8 @@ class Guard(Struct, frozen=True):
 
 
 class Release(Struct, frozen=True):
-    """Holds that would end in one write, and what the operator has consented to."""
+    """A request to take resources out of temporary maintenance mode in one write, with what the
+    operator has consented to."""
 
     holds: Sequence[Hold]
     stoppable: Collection[str] = ()
@@ -58,7 +62,7 @@ class Release(Struct, frozen=True):
 
 
 class Evidence(Struct, frozen=True):
-    """What the scheduler and the nodes say about the end of some holds."""
+    """What the scheduler and the nodes say about taking resources out of maintenance mode."""
 
     actions: tuple[Action, ...]
     """What Pacemaker would do because of the release."""
@@ -73,18 +77,18 @@ class Evidence(Struct, frozen=True):
 
     @property
     def all_actions(self) -> tuple[Action, ...]:
-        """The actions that the release causes, and those that it diverts."""
+        """The actions that ending maintenance mode causes, or sends to another node."""
         return (*self.actions, *self.diverted)
 
 
 class Go(Struct, frozen=True):
-    """The verdict that the holds may end, with what Pacemaker will then do."""
+    """The verdict that maintenance mode may end, with what Pacemaker will then do."""
 
     actions: tuple[Action, ...]
 
 
 class Keep(Struct, frozen=True):
-    """The verdict that the holds must stay."""
+    """The verdict that the resources must stay in maintenance mode."""
 
     why: str
     """Continues "Pacemaker would"."""
@@ -93,7 +97,8 @@ class Keep(Struct, frozen=True):
 
 
 def judge_release(release: Release, cluster: Cluster, evidence: Evidence) -> Go | Keep:
-    """Decide whether the holds may end. docs/development/operations.md has the table."""
+    """Decide from the collected evidence whether resources may leave temporary maintenance mode.
+    docs/development/operations.md lists the rules."""
     if (why := next(_list_objections(release, cluster, evidence), None)) is None:
         return Go(evidence.actions)
     is_down = not all(is_active(cluster, hold.resource) for hold in release.holds)
@@ -101,7 +106,7 @@ def judge_release(release: Release, cluster: Cluster, evidence: Evidence) -> Go 
 
 
 def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> Iterator[str]:
-    """Yield each reason to keep the holds, in words that continue "Pacemaker would"."""
+    """Yield each reason not to end maintenance mode, in words that continue "Pacemaker would"."""
     guard, actions = release.guard, evidence.all_actions
     is_failover = _is_failover(release, cluster)
     if guard and evidence.overlooked is not None:
@@ -124,7 +129,8 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
 
 
 def _is_failover(release: Release, cluster: Cluster) -> bool:
-    """Return whether each hold is for another VM's sake, and now only delays a failover."""
+    """Return whether all these resources are in maintenance mode only because of another VM's
+    migration, and that mode now delays the recovery from a lost node."""
     if release.guard is not None:
         return False
     guarded = {r.resource for r in cluster.records if r.maintenance and r.cause == r.resource}
@@ -137,7 +143,8 @@ def _is_failover(release: Release, cluster: Cluster) -> bool:
 def _object_for_guarded_vm(
     guard: Guard, cluster: Cluster, actions: Sequence[Action]
 ) -> Iterator[str]:
-    """Name the actions that would interrupt the guarded VM, or repeat its aborted migration."""
+    """Name the actions that would interrupt the rescued VM once it leaves maintenance mode, or
+    repeat its aborted migration."""
     vm = cluster.vm(guard.vm)
     if vm is None or vm.node is None:
         return  # There is no guest to interrupt.
@@ -175,7 +182,8 @@ def _object_to_failing_actions(
 
 
 def _object_for_surviving_guests(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
-    """Name the actions that would harm a held guest which has outlived Pacemaker on its node."""
+    """Name the actions that would harm a guest which still runs on a node where Pacemaker has
+    stopped: fencing that node, or starting a second instance."""
     for action in actions:
         node, vm = cluster.node(action.resource), cluster.vm(action.resource)
         if action.kind is ActionKind.FENCE and node is not None and not node.unclean:
@@ -185,15 +193,16 @@ def _object_for_surviving_guests(cluster: Cluster, actions: Iterable[Action]) ->
 
 
 def prevents_failover(cluster: Cluster, resource: str, source: str | None) -> bool:
-    """Return whether the hold of this resource keeps Pacemaker from recovering what went down with
-    a node: the resource itself, or the VM that was leaving `source`."""
+    """Return whether this resource's maintenance mode keeps Pacemaker from recovering what went
+    down with a node: the resource itself, or the VM that was migrating from `source`."""
     lost = {node.name: node for node in cluster.nodes if node.state in LOST}
     is_source_gone = source in lost and not lost[source].unclean
     return is_source_gone or (bool(lost) and not is_active(cluster, resource))
 
 
 def _list_needed_holds(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Record]:
-    """Yield the records of running dependents whose VM is blocked, and not being rescued."""
+    """Yield the CIB records of running resources that must stay in maintenance mode, because a VM
+    that they depend on is blocked by a failed migration and is not being recovered."""
     names = {hold.resource for hold in holds if is_active(cluster, hold.resource)}
     for record in cluster.records:
         cause = cluster.vm(record.cause) if record.resource in names else None
@@ -202,21 +211,24 @@ def _list_needed_holds(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Reco
 
 
 def _has_no_newer_data(cluster: Cluster, guard: Guard, start: Action) -> bool:
-    """Return whether the guarded VM starts where it ran last, or has lost its source. A source
-    that is joining again may bring newer data. An unknown source may be any node."""
+    """Return whether this action starts the rescued VM, and no newer disk replica can be expected:
+    it starts where it ran last, or its migration source is unclean or offline.
+
+    If the source is not known, any node counts as the source.
+    """
     sources = [cluster.node(guard.source)] if guard.source else cluster.nodes
     is_lost = any(n is None or n.state in (NodeState.UNCLEAN, NodeState.OFFLINE) for n in sources)
     return start.resource == guard.vm and (is_lost or start.target == guard.last_node)
 
 
 def list_held(records: Iterable[Record]) -> list[Hold]:
-    """Return the holds among these records."""
+    """Return the temporary maintenance modes that these CIB records of vmferry describe."""
     return [Hold(each.resource, each.maintenance.before) for each in records if each.maintenance]
 
 
 async def examine_release(backend: Backend, release: Release) -> Go | Keep:
-    """Decide whether holds may end, after asking the scheduler and then the nodes. Raises what
-    `Backend.simulate` raises."""
+    """Ask the scheduler and the nodes whether resources can safely leave temporary maintenance
+    mode. Raises what `Backend.simulate` raises."""
     edits = [*(hold.end for hold in release.holds), *release.edits]
     # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
     disabled = (vm.id for vm in backend.cluster.vms if vm.is_disabled and vm.nodes)
@@ -238,7 +250,8 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
 async def _predict_actions(
     backend: Backend, release: Release, edits: Sequence[Command]
 ) -> tuple[Action, ...]:
-    """Return the side effects, and for a guarded VM also the actions that are due anyway."""
+    """Return the actions that these CIB edits cause. For the VM that is being rescued, include
+    those that Pacemaker would take anyway."""
     own: list[Action] = []
     if release.guard is not None:
         if not (predicted := await backend.simulate(edits)):
@@ -249,7 +262,8 @@ async def _predict_actions(
 
 
 async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> Evidence:
-    """Return the evidence with what the nodes say of its moves and starts."""
+    """Check the predicted moves and starts on the nodes, and add to the evidence any failing move,
+    stale replica or possible second instance."""
     cluster, actions = backend.cluster, evidence.all_actions
     guarded = cluster.vm(release.guard.vm) if release.guard else None
     if guarded and any(each.revives and each.resource == guarded.id for each in actions):

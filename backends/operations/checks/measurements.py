@@ -99,7 +99,8 @@ async def estimate_migrations(
 
 
 async def sample_guests(backend: Backend, vms: Sequence[VM]) -> None:
-    """Ask ahead what the forecasts of these VMs will need, whatever their targets."""
+    """Measure and cache these guests' dirty rates and link speeds, so that a later migration
+    forecast need not wait."""
     nodes = [node.name for node in backend.cluster.nodes if node.can_host]
     trips = [(vm, node) for vm in vms for node in nodes if node != vm.node]
     copies = list_copies(backend.cluster, (), _find_route)
@@ -210,8 +211,8 @@ def _find_memory_host(parameters: Options, target: str) -> str:
 def _make_guest_probes(
     backend: Backend, vms: Sequence[VM], references: Iterable[VM]
 ) -> list[Probe]:
-    """Return the probe that samples these guests, unless they all migrate. Of the `references`,
-    only the resident memory is asked."""
+    """Return the virsh call that measures the dirty rate and resident memory of those `vms` that
+    are not migrating, and only the resident memory of `references`."""
     vms = [vm for vm in vms if backend.cluster.migration(vm.id) is None]
     if not vms:
         return []
@@ -292,7 +293,7 @@ async def _read_completed_job(backend: Backend, vm: VM, node: str) -> Mapping[st
 
 
 async def read_pause_ms(backend: Backend, vm: VM, source: str) -> int | None:
-    """Ask libvirt what pause the running migration is allowed now, whoever has set it."""
+    """Ask libvirt for the running migration's maximum downtime; `None` without an answer."""
     domain = vm.domain or vm.id
     probe = Probe.of(f"pause {domain}", *VIRSH, "migrate-getmaxdowntime", "--domain", domain)
     answer = (await backend.collect(source, [probe])).outputs.get(probe.name, NO_ANSWER).stdout

@@ -22,8 +22,12 @@ def list_exposed(cluster: Cluster, safeguards: Safeguards) -> list[str]:
 
 
 def list_known_risks(safeguards: Safeguards) -> tuple[Risk, ...]:
-    """Return the risks of a plan with these safeguards. Each dependent counts, since only the write
-    shows whether it can be held."""
+    """Return the pairs of migrating VM and resource that its failed migration may stop, which the
+    operator accepts with the plan.
+
+    Dependent resources count, since it is not known yet whether they can be put into maintenance
+    mode.
+    """
     risks = []
     for each in safeguards.vms:
         if not each.protect or safeguards.doubt:
@@ -34,8 +38,8 @@ def list_known_risks(safeguards: Safeguards) -> tuple[Risk, ...]:
 
 
 def _list_safe_companions(safeguards: Safeguards, vm: str) -> tuple[str, ...]:
-    """Return the VMs that migrate with this one and outlive its failure. No plan warns of them, but
-    any new order in which it comes first would have them stopped."""
+    """Return the VMs that migrate together with this colocation primary, provided that its failed
+    migration would stop none of them."""
     for companions in safeguards.companions:
         if vm in companions.primaries and vm not in dict(companions.losses):
             return companions.vms
@@ -49,8 +53,8 @@ def require_known_risks(
     held: Collection[str],
     stoppable: Collection[str],
 ) -> None:
-    """Raise `Refused` if a write runs a risk that has arisen since its plan. `held`: the resources
-    that it puts into maintenance mode."""
+    """Raise `Refused` if a failed migration would now stop a guest that the confirmed plan did not
+    put at risk. `held`: the resources that are about to enter maintenance mode."""
     if terms.risks is None or not terms.policy.protect:
         return
     for risk, why in _find_risks(cluster, safeguards, held):
@@ -63,7 +67,8 @@ def require_known_risks(
 def _find_risks(
     cluster: Cluster, safeguards: Safeguards, held: Collection[str]
 ) -> Iterator[tuple[Risk, str]]:
-    """Yield each guest that a failed migration would stop despite the safeguards, and why."""
+    """Yield each guest that a failed migration would stop, and why neither `on-fail=block` nor
+    maintenance mode prevents that."""
     exposed = list_exposed(cluster, safeguards)
     for each in safeguards.vms:
         obstacle = each.obstacle or safeguards.doubt

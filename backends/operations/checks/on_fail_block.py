@@ -45,7 +45,7 @@ def _list_unblocked_operations(vm: VM) -> tuple[Options, ...]:
 
 
 def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
-    """Return the cluster state as it will be when these VMs are protected."""
+    """Return the cluster state as if these VMs had `on-fail=block`, where it can be set."""
 
     def protect(vm: VM) -> VM:
         if vm.id in vms and protections([vm]):

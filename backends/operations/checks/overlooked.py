@@ -18,7 +18,8 @@ _WITHIN_S = 5.0
 
 
 async def why_overlooked(backend: Backend, vm: VM) -> str | None:
-    """Say where the guest may run without its config file, if a node shows that."""
+    """Return a message if the guest may run on a node that lacks its config file, where Pacemaker's
+    probe would report it as stopped."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.resources import parse_vms
 

@@ -1,5 +1,6 @@
-"""Derives the safeguards of live migrations: protection, tuning to fit the forecast, holds for
-dependent resources, and an order for VMs that migrate together.
+"""Derives the safeguards of live migrations: `on-fail=block` (protection), a timeout and options
+that fit the forecast (tuning), maintenance mode for dependent resources (holds), and an order for
+VMs that migrate together (turns).
 
 `Run` derives them for each write, from the state that it has simulated, and sets them in that
 write. A plan derives them in the same way, but only to show them.
@@ -44,7 +45,7 @@ from backends.operations.checks.turns import Companions, find_companions, list_t
 
 
 class Safeguard(Struct, frozen=True):
-    """The temporary protection and tuning of one VM."""
+    """The temporary settings for one VM's migration: `on-fail=block`, timeout and options."""
 
     vm: str
     max_pause_ms: int
@@ -67,7 +68,7 @@ class Safeguard(Struct, frozen=True):
 
 
 class Safeguards(Struct, frozen=True):
-    """The safeguards of several migrations."""
+    """The temporary settings that make several migrations safe, and what this login may set."""
 
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
@@ -86,12 +87,12 @@ class Safeguards(Struct, frozen=True):
 
     @property
     def tied(self) -> frozenset[str]:
-        """All VMs that have a companion."""
+        """The migrating VMs whose placement is tied to that of another, as by a colocation."""
         return frozenset(vm for each in self.companions for vm in each.vms)
 
     @property
     def serialized(self) -> tuple[Companions, ...]:
-        """The companions that migrate one after the other."""
+        """The groups of interdependent VMs whose members migrate one after the other."""
         return tuple(each for each in self.companions if each.take_turns)
 
     @property
@@ -100,19 +101,19 @@ class Safeguards(Struct, frozen=True):
         return tuple(each.vm for each in self.vms if each.protect)
 
     def of(self, vm: str) -> Safeguard | None:
-        """Return the safeguard of this VM, if it has one."""
+        """Return the temporary migration settings of this VM, if it has any."""
         return next((each for each in self.vms if each.vm == vm), None)
 
     def ahead_of(self, vm: str) -> tuple[str, ...]:
-        """Return the companions that migrate before this VM."""
+        """Return the VMs that migrate before this one in its serialized group."""
         for companions in self.serialized:
             if vm in companions.vms:
                 return companions.vms[: companions.vms.index(vm)]
         return ()
 
     def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
-        """Return the primaries that are probed again before these migrations, with their
-        targets."""
+        """Return each colocation primary that must be reprobed on its target before it migrates,
+        with that target. An outdated probe there could get its colocated VMs stopped."""
         names = {vm for each in self.serialized for vm in each.primaries} & {*self.protected}
         targets: dict[str, str] = {}
         for each in actions:
@@ -121,7 +122,7 @@ class Safeguards(Struct, frozen=True):
         return [*targets.items()]
 
     def updated(self, later: Safeguards) -> Safeguards:
-        """Return these safeguards with those of a later write, which win for its VMs."""
+        """Merge these migration settings with `later` ones, which win for a VM that is in both."""
         vms = {each.vm: each for each in (*self.vms, *later.vms)}
         forecasts = {each.vm: each for each in (*self.forecasts, *later.forecasts)}
         companions = [each for each in self.companions if later.tied.isdisjoint(each.vms)]
@@ -135,7 +136,7 @@ class Safeguards(Struct, frozen=True):
         )
 
     def apply_to(self, cluster: Cluster) -> Cluster:
-        """Return the cluster state with these safeguards in place, for judging risks."""
+        """Return the cluster state as if the planned `on-fail=block` and timeouts were set."""
         timeouts = {each.vm: each.timeout_s for each in self.vms if each.timeout_s}
 
         def fit(vm: VM) -> VM:
@@ -156,9 +157,11 @@ async def forecast_migrations(
     known: Iterable[Estimate] = (),
     limit: int | None = None,
 ) -> tuple[Estimate, ...]:
-    """Return a forecast for each VM that needs safeguards because of these actions. The guests with
-    a `known` one are not measured again. `limit`: how many may leave a node at once, if not as
-    usual."""
+    """Estimate each live migration among these actions, except those of guests that may restart.
+
+    Guests with a `known` estimate are not measured again. `limit`: how many may leave a node at
+    once, if not as usual.
+    """
     live = [each for each in actions if each.resource not in terms.restarted]
     forecasts = {each.vm: each for each in known}
     new = [each for each in live if each.resource not in forecasts]
@@ -179,8 +182,11 @@ async def derive_safeguards(
     forecasts: Sequence[Estimate],
     moved: Collection[str] = (),
 ) -> Safeguards:
-    """Return the safeguards that the VMs of these forecasts need in the cluster's present state.
-    `moved`: the VMs that get a constraint."""
+    """Work out what the forecast migrations need now: `on-fail=block`, timeouts, options,
+    maintenance mode for dependent resources, and an order.
+
+    `moved`: the VMs that get a location constraint.
+    """
     cluster = backend.cluster
     forecast_of = {each.vm: each for each in forecasts}
     vms = [*filter(None, map(cluster.vm, forecast_of))]
@@ -225,7 +231,8 @@ async def derive_safeguards(
 
 
 async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
-    """Return whether all of these VMs can be blocked, and recovered afterwards."""
+    """Return whether this login can give all these VMs `on-fail=block`, and recover them after a
+    failed migration."""
     if any(_why_unprotectable(backend.cluster, vm) for vm in vms):
         return False
     return await _ask_permissions(backend, vms) == ({}, None)
@@ -234,8 +241,8 @@ async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
 async def choose_turns(
     backend: Backend, companions: Sequence[Companions], denied: Collection[str]
 ) -> tuple[Companions, ...]:
-    """Let the companions take turns, where this login may serialize their migrations. `denied`: the
-    VMs on which the login may write no record."""
+    """Mark each group of interdependent VMs to migrate one by one, if this login may write the
+    order constraints. `denied`: the VMs whose configuration it may not change."""
     chosen = [each for each in companions if {*each.vms}.isdisjoint(denied)]
     edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
     may_serialize = await may_send(backend, edits)
@@ -253,7 +260,7 @@ async def may_send(backend: Backend, edits: Sequence[Command]) -> bool:
 
 
 def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
-    """Return the first live migration of each VM. Its safeguards also cover the way back."""
+    """Return each running VM that these actions migrate live, with its first target."""
     trips: dict[str, Trip] = {}
     for action in actions:
         vm = cluster.vm(action.resource)
@@ -265,8 +272,8 @@ def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
 async def _ask_permissions(
     backend: Backend, vms: Sequence[VM]
 ) -> tuple[dict[str, str], str | None]:
-    """Return why this login may not protect and recover each VM, and why the permissions are
-    unknown, if they are."""
+    """Check whether this login may set `on-fail=block` and maintenance mode on these VMs, and
+    reprobe them. Return the reason for each denied VM, and why the check was impossible, if so."""
     recovery = []
     for vm in vms:
         recovery += [resource_commands.set_maintenance(vm.id), history_commands.reprobe(vm.id)]
@@ -284,7 +291,7 @@ async def _ask_permissions(
 
 
 def _why_unprotectable(cluster: Cluster, vm: VM) -> str | None:
-    """Return why the VM cannot be blocked, or could not be recovered afterwards."""
+    """Return why the VM cannot get `on-fail=block`, or could not be recovered once blocked."""
     if unmet := unprotected(cluster, vm):
         return unmet.option
     if not vm.blocks_on_failure and not protections([vm]):
@@ -293,7 +300,7 @@ def _why_unprotectable(cluster: Cluster, vm: VM) -> str | None:
 
 
 def _add_tuning(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
-    """Return the safeguard with the timeout, options and pause that the forecast calls for."""
+    """Add the migration timeout, virsh options and downtime limit that fit the VM's forecast."""
     pauses_too_long = first_pause_ms(vm) > safeguard.max_pause_ms
     agent_sets_pause = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
     return replace(
@@ -307,8 +314,12 @@ def _add_tuning(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
 async def choose_safeguards(
     backend: Backend, safeguards: Safeguards, edits: Sequence[Command], actions: Sequence[Action]
 ) -> tuple[Command, ...]:
-    """Return the edits that safeguard the migrations among these actions. Nothing is held if the
-    scheduler would then decide otherwise. Raises what `Backend.simulate` raises."""
+    """Return the CIB edits that make these migrations safe: `on-fail=block`, tuning, order
+    constraints, and maintenance mode for dependent resources.
+
+    Maintenance mode is left out if it would change the scheduler's actions. Raises what
+    `Backend.simulate` raises.
+    """
     migrating = [action.resource for action in actions if action.kind is ActionKind.MIGRATE]
     acting = {action.primitive for action in actions}
     overrides = list_overrides(backend.cluster, safeguards, migrating)
@@ -323,7 +334,8 @@ async def choose_safeguards(
 def list_overrides(
     cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str]
 ) -> tuple[Command, ...]:
-    """Return the edits that add the missing protection and tuning to these VMs."""
+    """Return the CIB edits that temporarily give these VMs `on-fail=block`, migration tuning and
+    `failure-timeout=0`, where needed."""
     edits: list[Command] = []
     for name in dict.fromkeys(migrating):
         vm, safeguard = cluster.vm(name), safeguards.of(name)
@@ -345,8 +357,8 @@ def list_overrides(
 def list_holds(
     cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str], acting: Collection[str]
 ) -> tuple[Command, ...]:
-    """Return the edits that hold the dependents of the migrating VMs. `acting`: the resources that
-    Pacemaker has to act on, which cannot be held."""
+    """Return the CIB edits that put the resources which depend on the migrating VMs into
+    maintenance mode. `acting`: resources to skip, because Pacemaker has to act on them."""
     if not safeguards.may_hold:
         return ()
     holds: dict[str, Command] = {}
@@ -367,15 +379,15 @@ def list_holds(
 def drop_needed(
     cluster: Cluster, records: Iterable[Record], actions: Iterable[Action]
 ) -> list[Record]:
-    """Drop the records whose protection is still needed. A held VM's record may contain both the
-    hold and the protection of the VM's own migration."""
+    """Return the records of temporary settings that may be reverted now. Leave out those of VMs
+    that are about to migrate or have a failed migration: they still need `on-fail=block`."""
     migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
     return [r for r in records if not (r.resource in migrating or needs_block(cluster, r.resource))]
 
 
 def list_releases(records: Iterable[Record]) -> list[Command]:
-    """Return the edits that end the holds in these records. A guarded VM is left out, because it
-    has to be probed first."""
+    """Return the CIB edits that end the temporary maintenance mode of dependent resources. A VM
+    that is in that mode for its own migration is left out: it must be reprobed first."""
     return [
         resource_commands.release(record.resource, record.maintenance.before)
         for record in records
@@ -384,8 +396,8 @@ def list_releases(records: Iterable[Record]) -> list[Command]:
 
 
 def _make_override(vm: VM, safeguard: Safeguard) -> Command | None:
-    """Return the edit that sets this protection and tuning on the VM's migration operations; `None`
-    if there is nothing to set."""
+    """Return the CIB edit that sets `on-fail=block`, timeout and options on the VM's migration
+    operations; `None` if there is nothing to set."""
     settings, parameters = vm.settings, {}
     if safeguard.options and settings.migrate_options is not None:
         options = (settings.migrate_options, *safeguard.options)

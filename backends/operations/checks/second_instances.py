@@ -71,8 +71,8 @@ async def _check_confirmed_fencings(
 def _list_silent_nodes(
     cluster: Cluster, nodes: Sequence[Node], vms: Sequence[VM], census: Census
 ) -> Iterator[Unchecked]:
-    """Yield a doubt for each node that has not listed its guests. It needs consent only if one of
-    these VMs may run there."""
+    """Yield a "not checked" entry for each node that has not listed its guests. The operator has to
+    accept the entry only if one of these VMs may run there."""
     for node in nodes:
         gap = census.gaps.get(node.name)
         if gap is not None:

@@ -48,16 +48,17 @@ async def predict_diverted_starts(
 
 
 async def predict_lasting_effects(backend: Backend, commands: Sequence[Command]) -> list[Action]:
-    """Return the actions if Pacemaker saw none of the states before the last command and its
-    probes."""
+    """Return the actions that the final state after these commands calls for, without those that
+    only intermediate states cause."""
     unseen = (set_option("maintenance-mode", "true"), *commands)
     transitions = await backend.simulate_states([unseen, [delete_option("maintenance-mode")]])
     return await add_killed_guests(backend, transitions)
 
 
 async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:
-    """Return the verdict with the guests that end because other resources move along, and their
-    agents unmount a file system or change an attribute. Raises what `Backend.simulate` raises."""
+    """Add to a move's verdict the guests that stop indirectly, because another resource moves along
+    and its agent unmounts a file system or changes a node attribute. Raises what `Backend.simulate`
+    raises."""
     cluster = backend.cluster
     if verdict.kind is VerdictKind.REFUSED or all(cluster.vm(a.resource) for a in verdict.actions):
         return verdict

@@ -88,7 +88,8 @@ async def find_losses(
     returning: bool = False,
     restarting: Collection[str] = (),
 ) -> Losses:
-    """Ask the nodes what is lost by these actions, which stop the guests of `stopped`.
+    """Ask the nodes what state guests lose when these actions stop, start or move them. `stopped`:
+    the guests that stop.
 
     `last`: an earlier report. What it has found still counts where a node does not answer.
     `returning`: whether the VMs that migrate come back later.
@@ -137,7 +138,7 @@ def _list_stops(
     actions: Sequence[Action],
     restarting: Collection[str],
 ) -> Iterator[_Trip]:
-    """Yield the guests that stop. One that has already ended has nothing more to lose."""
+    """Yield each running guest that is to stop, with its node and the nodes it then goes to."""
     for name in stopped:
         vm = cluster.vm(name)
         if vm is None or not vm.node or not _is_up(cluster, vm.node) or vm.missing:
@@ -165,8 +166,8 @@ def _find_unready_nodes(cluster: Cluster, actions: Sequence[Action]) -> set[str]
 
 
 def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
-    """Yield the stopped guests that start. The stop that follows a failed start does not show where
-    a guest last ran. If that node is not known or is down, only the target is examined."""
+    """Yield each stopped guest that these actions start, with its last node and its target. If the
+    last node is unknown or down, the target stands in for it."""
     failed = {each.resource for each in cluster.failures if each.task == "start"}
     for action in actions:
         vm = cluster.vm(action.resource)
@@ -272,7 +273,8 @@ def _has_silent_target(report: Report, trip: _Trip) -> bool:
 
 
 def _why_stop_fences(report: Report, trips: Sequence[_Trip]) -> str | None:
-    """Name a libvirt that has just refused virsh. The cluster state may not show that yet."""
+    """Return a refusal if the report shows libvirt down on a node where a guest is to stop, since
+    the failed stop would get that node fenced."""
     unstoppable = {each.vm for each in report.findings if each.code is Code.DAEMON}
     for trip in trips:
         if trip.vm in unstoppable:

@@ -50,7 +50,7 @@ async def find_companions(
 
 
 async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
-    """Return the VMs that have a companion, and so must not share a write with other moves."""
+    """Return those of these VMs that constraints tie to another one of them."""
     return {vm for each in await find_companions(backend, moved) for vm in each.vms}
 
 
@@ -74,8 +74,8 @@ def _read_companions(
         ties = [names]  # One makes room, and no constraint tells for which.
 
     def rank(vm: str) -> tuple[int, bool, bool]:
-        """Sort by configured orders first: contradicting one would be a loop that blocks all
-        moves."""
+        """Return a VM's sort key for migrating: by order constraints, which must not be
+        contradicted, then with colocation primaries last."""
         return len(earlier[vm]), vm in primaries, vm not in moved
 
     def is_one_move(pair: tuple[str, str]) -> bool:
@@ -119,7 +119,7 @@ def _group_by_ties(
 
 
 def list_turns(companions: Iterable[Companions], migrating: Collection[str]) -> Iterator[Command]:
-    """Yield for each group the edit that makes its migrating VMs go one after the other."""
+    """Yield for each group of interdependent VMs the CIB edit that serializes its migrations."""
     for group in companions:
         previous = None
         waits_for = {}

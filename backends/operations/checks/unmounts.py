@@ -205,7 +205,7 @@ async def _list_files(backend: Backend, guests: Sequence[_Guest]) -> dict[str, l
 
 
 def _list_named_files(domain: Domain) -> list[str]:
-    """Return the paths in its XML, including backing files and UEFI variables."""
+    """Return the file paths in a domain's XML, including backing files and UEFI variables."""
     files = [disk.path for disk in domain.disks if disk.kind == "file"]
     files += [disk.mirror for disk in domain.disks]
     return list(filter(None, [*files, *(each.path for each in domain.state)]))
@@ -238,7 +238,7 @@ async def _run_probes(
 async def _resolve_links(
     backend: Backend, node: str, paths: Sequence[str]
 ) -> dict[str, PurePosixPath] | None:
-    """Return the real path of each; `None` if the node does not tell."""
+    """Resolve the symbolic links in these paths on the node; `None` if it does not answer."""
     probe = Probe.of("real paths", "realpath", "-m", "--", *paths)
     lines = (await backend.collect(node, [probe])).outputs.get(probe.name, ProbeResult()).lines
     if len(lines) != len(paths):

@@ -102,15 +102,16 @@ class _DryRun:
         self._write((), reverted=self._list_own_records())
 
     def _add_move(self, step: Sequence[Command], moving: Sequence[str]) -> None:
-        """Revert what earlier moves have set on other resources, then write the move with its
-        safeguards."""
+        """Add the CIB patch with a move's location constraints and temporary migration settings,
+        after one that reverts what earlier moves have set on dependent resources."""
         on_others = [each for each in self._list_own_records() if each.cause != each.resource]
         self._write((), reverted=on_others)
         self._write((*step, *self._list_guards((*moving, *self._unguarded))))
         self._unguarded = []
 
     def _add_clear(self, step: Sequence[Command], cleared: Sequence[str]) -> None:
-        """Write the removal of these VMs' constraints, and revert their safeguards with it."""
+        """Add the CIB patch that removes these VMs' move constraints and reverts their temporary
+        migration settings."""
         records = [record for record in self._list_own_records() if record.cause in cleared]
         # A VM that migrates again still needs its safeguards.
         spent = [record for record in records if self._trips[record.cause] < 2]
@@ -118,7 +119,8 @@ class _DryRun:
         self._unguarded = []
 
     def _add_plain_command(self, command: Command) -> None:
-        """Add a command that is no edit, after the safeguards of the VMs that it may move."""
+        """Add a command that is not part of a CIB patch, preceded by a patch with the temporary
+        migration settings of the VMs that it may move."""
         may_move_vms = command.node is None and not probed_by([command])
         if may_move_vms:
             self._placed_later.difference_update(command.meaning.resources)
@@ -130,12 +132,13 @@ class _DryRun:
             self._editor.writes += 1  # It raises the epoch that the next patch names.
 
     def _list_own_records(self) -> list[Record]:
-        """Return the records that this operation has written so far, or adopted."""
+        """Return the CIB records of temporary settings that this operation has to revert."""
         records = self._editor.list_records()
         return [record for record in records if record.run == _RUN or record.key in self._adopted]
 
     def _list_guards(self, migrating: Sequence[str]) -> tuple[Command, ...]:
-        """Return the edits that safeguard the migrations of these VMs."""
+        """Return the CIB edits that make these VMs' migrations safe: `on-fail=block`, tuning, order
+        constraints, and maintenance mode for dependent resources."""
         cluster, safeguards = self._cluster, self._safeguards
         turns = list_turns(safeguards.serialized, migrating)
         holds = list_holds(cluster, safeguards, migrating, {*self._affected, *migrating})

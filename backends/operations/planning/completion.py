@@ -94,7 +94,7 @@ def _choose_main_commands(draft: AnyProposal) -> tuple[Command, ...]:
 
 
 def _with_facts(draft: Proposal[P], facts: Judgement) -> Proposal[P]:
-    """Store the facts in the draft, and bring the doctor's report in its context up to date."""
+    """Store the results of the checks on the nodes in the draft, and update its doctor's report."""
     context = draft.context
     # If there was no report, the new one covers only these moves, and must not pass for a full one.
     if context.report is not None and facts.report.findings:
@@ -165,8 +165,8 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
 
 
 async def _refuse_fencing(draft: Proposal[P]) -> Proposal[P]:
-    """Refuse a draft that would get a node without libvirt fenced. A rescue checks each of its
-    steps instead."""
+    """Refuse a draft whose start, migration or probe would fail for lack of libvirt and get a node
+    fenced. Urgent operations are exempt: they are checked as they run."""
     if draft.refusal is not None or draft.traits.is_urgent:
         return draft
     backend = draft.context.backend
@@ -231,7 +231,7 @@ def expect_protection(context: Context, vms: Iterable[str], *, permanent: bool) 
 
 
 def _adopt_abandoned_records(draft: Proposal[P]) -> Proposal[P]:
-    """Plan to revert the abandoned records that belong to the draft's VMs."""
+    """Plan to revert the temporary CIB settings that dead operations left for the draft's VMs."""
     names = {draft.name, *(action.resource for action in draft.work.actions)}
     records = draft.context.backend.cluster.records
     found = (each for each in records if each.is_abandoned and each.cause in names)

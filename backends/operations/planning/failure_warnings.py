@@ -28,7 +28,7 @@ async def warn_of_failures(
     what `Backend.simulate` raises."""
 
     async def ask(verdict: Verdict) -> tuple[str, ...]:
-        """Simulate the failures of one move with its safeguards, and return the warnings."""
+        """Simulate the ways in which one move can fail, and warn of other guests that stop."""
         move = moves(dict.fromkeys(verdict.vms, verdict.node))
         guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
         first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)

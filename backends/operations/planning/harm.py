@@ -94,8 +94,8 @@ def refuse(draft: Proposal[P], refusal: str) -> Proposal[P]:
 
 
 def _drop_shortages(report: Report, vms: Collection[str]) -> Report:
-    """Drop the findings that these VMs lack ordinary memory now. If they would still lack it in
-    their turn, the overview says so."""
+    """Drop the doctor's warnings that these VMs' targets lack free memory now, since earlier moves
+    of the same plan will free some."""
     if not vms:
         return report
     kept = []

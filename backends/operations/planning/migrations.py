@@ -37,8 +37,8 @@ _TUNED_LATER = "each migration gets a timeout and options that fit its guest whe
 
 
 async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Proposal[P]:
-    """Add the protection and forecast of the draft's migrations, and turn its commands into exact
-    writes. `reading`: the task that reads the facts meanwhile."""
+    """Add forecasts and temporary settings, such as `on-fail=block`, to the draft's migrations, and
+    turn its edits into CIB patches. `reading`: the concurrent task that checks the nodes."""
     context, work = draft.context, draft.work
     backend = context.backend
     terms = MigrationTerms(context.policy, draft.migrations.protected, draft.stakes.stopped)
@@ -91,7 +91,8 @@ def _add_outlook_to_briefing(draft: Proposal[P]) -> Proposal[P]:
 
 
 def _list_entangled(draft: AnyProposal) -> set[str]:
-    """Return the VMs whose moves need room from another, or are more than a live migration."""
+    """Return the VMs whose moves cannot be queued in the CIB ahead of time: they need memory that
+    another move frees, or involve more than a live migration."""
     entangled = set(draft.table.given_room)
     for verdict in draft.migrations.verdicts:
         if verdict.kind not in (VerdictKind.LIVE, VerdictKind.NO_ROOM):

@@ -40,7 +40,8 @@ def sum_memory(cluster: Cluster, rows: Sequence[Row]) -> Iterator[Memory]:
 
 
 def find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
-    """Yield the memory of each node that takes guests in, during the turn that fills it most."""
+    """Yield each receiving node's memory at its fullest, while the nodes are evacuated one after
+    the other."""
     pools = defaultdict[tuple[str, bool], list[Memory]](list)
     for node, actions in proposal.work.turns:
         for each in sum_memory(cluster, _convert_to_rows(actions)):
@@ -54,7 +55,7 @@ def find_peaks(cluster: Cluster, proposal: AnyProposal) -> Iterator[Memory]:
 def mark_misfits(
     cluster: Cluster, rows: Sequence[Row], memory: Sequence[Memory], newcomers: Collection[str]
 ) -> tuple[Row, ...]:
-    """Mark the arrivals for which an overfilled node has no room left when their turn comes."""
+    """Mark the rows of the VMs that no longer fit into their target's memory when they arrive."""
     marked = {row.vm: row for row in rows}
     for full in memory:
         if not full.shortage:
@@ -130,7 +131,7 @@ def _size_on_arrival(vm: VM, row: Row) -> VM:
 
 
 def _convert_to_rows(actions: Sequence[Action]) -> list[Row]:
-    """Return a row for each of a turn's moves, so that their memory can be summed."""
+    """Convert the scheduler's moves into rows of the plan's table, for summing their memory."""
     rows = []
     for action in actions:
         fate = Fate.LIVE if action.kind is ActionKind.MIGRATE else Fate.RESTARTS

@@ -48,8 +48,11 @@ def describe_safeguards(
     limit: int,
     independent: Collection[str],
 ) -> Outlook:
-    """Put safeguards and forecasts into words. `limit`: how many VMs may leave a node at once.
-    `independent`: the VMs that take the next free slot."""
+    """Describe the migrations' duration, temporary settings and risks for the operator.
+
+    `limit`: how many VMs may leave a node at once. `independent`: the VMs that may begin as soon as
+    any other has arrived.
+    """
     if not safeguards.vms:
         return Outlook()
     forecasts, exposed = safeguards.forecasts, list_exposed(cluster, safeguards)

@@ -129,14 +129,15 @@ def _find_fixable(proposal: AnyProposal) -> set[str | None]:
 
 
 def _name_bystanders(proposal: AnyProposal) -> Iterator[Remark]:
-    """Name the stops that nobody asked for, which would be lost among those that were."""
+    """Yield a remark that names the guests which stop in addition to the requested ones."""
     others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
     if others and proposal.stakes.requested:
         yield Remark(f"This also stops {some_of(others)}", Level.HARM)
 
 
 def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:
-    """Return the forecasts of the busy VMs that vmferry steers. Any other keeps the warning."""
+    """Return the forecasts of the guests with a high dirty rate whose migrations get tuning and
+    `on-fail=block`."""
     safeguards = proposal.migrations.safeguards
     steered = safeguards.protected if proposal.context.policy.tune else ()
     return {each.vm: each for each in safeguards.forecasts if each.is_busy and each.vm in steered}
@@ -145,7 +146,8 @@ def _find_busy(proposal: AnyProposal) -> dict[str, Estimate]:
 def _list_rows(
     cluster: Cluster, proposal: AnyProposal, busy: Mapping[str, Estimate]
 ) -> tuple[Row, ...]:
-    """Return a row for each VM. Neither a draft's row nor an edit can hide that a guest stops."""
+    """Return a row of the plan's table for each affected VM. A guest that stops is always shown as
+    such, even if the operator has left it out."""
     actions = defaultdict[str, list[Action]](list)
     for action in proposal.work.actions:
         actions[action.resource].append(action)
@@ -239,7 +241,8 @@ def fit_rows(
 
 
 def _list_side_effects(proposal: AnyProposal, rows: Sequence[Row]) -> Iterator[Remark]:
-    """Yield what the rows do not say: edits without effect, and the verdicts' other reasons."""
+    """Yield remarks for what the plan's table does not show: VMs that cannot be left out, and
+    further cautions about the moves."""
     for row in rows:
         if row.vm in proposal.context.edits.left_out and row.fate is not Fate.LEFT_OUT:
             yield Remark(f"{row.vm} cannot be left out: it is tied to another VM", Level.HARM)

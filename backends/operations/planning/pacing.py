@@ -37,13 +37,16 @@ class Pacing(Struct, frozen=True):
     """Pacemaker's own `migration-limit`, if it has one."""
 
     def without(self, vms: Collection[str]) -> Pacing:
-        """Return a copy in which these VMs do not count as independent."""
+        """Return a copy in which these VMs' moves may not be queued in the CIB ahead of time."""
         sizes = {vm: size for vm, size in self.sizes.items() if vm not in vms}
         return Pacing(sizes, self.limit, self.migration_limit)
 
     def join(self, batches: Iterable[Mapping[str, Trip]]) -> tuple[list[str], dict[str, str]]:
-        """Join the leading batches of independent VMs. Return their VMs, and for which VM each one
-        waits. Both are empty unless at least two batches can be joined."""
+        """Merge the leading batches of independent moves, so that they can share one CIB write.
+
+        Return their VMs, and for which VM each one waits. Both are empty unless at least two
+        batches can be merged.
+        """
         trips: dict[str, Trip] = {}
         batch_ends: list[int] = []
         for batch in batches:
@@ -68,8 +71,8 @@ class Pacing(Struct, frozen=True):
 
 
 async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> Pacing:
-    """Find the independent VMs: a failure of their copy stops no guest, and their data needs no
-    check right before it."""
+    """Find the VMs whose moves may be queued in the CIB ahead of time: a failed migration stops no
+    guest, and no DRBD replica has to be checked first."""
     if limit == 1 and backend.cluster.migration_limit != 1:
         return Pacing()  # Whoever asks for one at a time wants each checked before the next begins.
     cluster = safeguards.apply_to(backend.cluster)
@@ -93,15 +96,16 @@ def _may_be_on_drbd(backend: Backend, vm: str) -> bool:
 
 
 async def _may_serialize(backend: Backend, vms: Sequence[str]) -> bool:
-    """Return whether there are several VMs, and this user may write the constraints that make them
-    take turns."""
+    """Return whether there are several VMs, and this login may write the order constraints that
+    serialize their migrations."""
     if len(vms) < 2:
         return False
     return await may_send(backend, [constraint_commands.take_turns(dict.fromkeys(vms[1:], vms[0]))])
 
 
 def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) -> list[Command]:
-    """Return a draft's commands with its batches joined, as the queue will send them."""
+    """Return a draft's commands with consecutive batches of independent moves merged into one CIB
+    write, as they will be sent."""
     places = {vm.id: vm.node or "" for vm in cluster.vms}
     joined: list[Command] = []
     rest = [*drafted]
@@ -162,7 +166,7 @@ def _read_batches(drafted: Sequence[Command], places: Mapping[str, str]) -> list
 
 
 def _is_part_of_move(command: Command) -> bool:
-    """Return whether the command is a move, or a refresh or clear such as surround one."""
+    """Return whether the command sets or clears a move's constraint, or refreshes a resource."""
     return bool(_read_targets(command)) or command.meaning.verb in (Verb.REFRESH, Verb.CLEAR)
 
 

@@ -232,13 +232,13 @@ class Stakes(Struct, frozen=True, kw_only=True):
 
     @property
     def full_consent(self) -> Consent:
-        """The consent of an operator who accepts all of it."""
+        """The consent to every stop, loss, overfilled node and missing check of the plan."""
         losses = tuple(loss.accepted for loss in self.losses)
         return Consent(self.stopped, self.needs_unchecked, losses, self.overfilled)
 
     @property
     def purpose(self) -> str:
-        """What one of `words` has to be typed for; empty if none is needed."""
+        """What the operator confirms by typing a word; empty if no word is needed."""
         if self.hazard:
             return self.hazard
         if self.stopped:
@@ -281,7 +281,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
 
     @property
     def restarting(self) -> tuple[str, ...]:
-        """The guests that it stops, and starts again."""
+        """The guests that the operation stops, and starts again."""
         if self.traits.in_turns:
             return self.stakes.stopped  # A rolling reboot starts all of them again.
         actions = self.work.actions

@@ -160,7 +160,7 @@ def _separate_writes(part: AnyProposal) -> Iterator[Command]:
 
 
 async def _run_series(series: Series, run: Run) -> None:
-    """Run each part with a journal entry of its own, and stop at the first failure."""
+    """Carry out the proposal of each VM in order, and stop at the first failure."""
     names = [part.name for part in series.plan]
     shortfalls: list[str] = []
 

@@ -40,8 +40,8 @@ class Baseline:
             self._later.append(cib)
 
     async def advance(self, commands: Iterable[Command]) -> bool:
-        """Advance to the CIB that was added last. Return `False` if a change on the way matters to
-        these commands."""
+        """Move the baseline to the newest CIB seen. Return `False` if a configuration change in
+        between invalidates the safety checks of these commands."""
         planned = " ".join(map(_mentioned_text, commands))
         for cib in [*self._later]:
             if await run_in_thread(is_relevant_change, self.cib, cib, planned):
@@ -52,7 +52,7 @@ class Baseline:
 
 @asynccontextmanager
 async def take_baseline(backend: Backend) -> AsyncIterator[Baseline]:
-    """Begin with the present CIB, and add each new configuration until the context ends."""
+    """Yield the present CIB as a `Baseline` that collects each later configuration change."""
     version = backend.cluster.version
     baseline = Baseline(await backend.configuration())
     if version is not None and version.epoch < int(_read_epochs(baseline.cib).get(b"epoch", 0)):
@@ -75,7 +75,8 @@ async def take_baseline(backend: Backend) -> AsyncIterator[Baseline]:
 async def require_only_patched(
     backend: Backend, cib: bytes, patch: Command, commands: Iterable[Command]
 ) -> None:
-    """Raise `Outdated` if, since `cib`, more than this patch has changed for these commands."""
+    """Raise `Outdated` if the configuration differs from `cib` plus `patch` in a way that matters
+    to these commands."""
     baseline = Baseline(await run_in_thread(_patch_copy, cib, patch))
     baseline.add(await backend.configuration())
     if not await baseline.advance(commands):

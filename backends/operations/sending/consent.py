@@ -43,7 +43,7 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
     """The VMs that are stopped by one write, and started again by a later one."""
 
     def allowing(self, stoppable: Collection[str]) -> Self:
-        """Return a copy that may stop these guests, and no others."""
+        """Return a copy of this run that may stop these guests, and no others."""
         return replace(self, stoppable=stoppable)
 
     async def _simulate_and_check(self, commands: Sequence[Command]) -> tuple[Action, ...]:
@@ -112,7 +112,8 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
     async def require_release(
         self, holds: Sequence[Hold], *, source: str | None = None, edits: Sequence[Command] = ()
     ) -> tuple[Action, ...]:
-        """Return what Pacemaker does when these holds end. Raises `Refused` if they may not."""
+        """Return what Pacemaker would do if these resources left temporary maintenance mode. Raises
+        `Refused` if that would endanger a guest."""
         release = Release(holds, self.stoppable, self.unchecked, source=source, edits=edits)
         verdict = await examine_release(self.backend, release)
         if isinstance(verdict, Keep):
@@ -122,10 +123,8 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
     async def _add_releases(
         self, holds: Sequence[Hold], wanted: list[Command], actions: tuple[Action, ...]
     ) -> tuple[list[Command], tuple[Action, ...]]:
-        """Return a write's commands and actions, extended by the end of the holds that may end.
-
-        The holds are tried together, then one by one. Those that must stay keep their records.
-        """
+        """Extend a write's commands and predicted actions by ending temporary maintenance mode on
+        those of these resources where that is safe. Try them together, then one by one."""
         with suppress(Refused):
             actions = await self.require_release(holds, edits=wanted)
             return [*(hold.end for hold in holds), *wanted], actions

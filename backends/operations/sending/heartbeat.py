@@ -46,7 +46,7 @@ class SignOfLife:
 
     @contextmanager
     def evacuating(self, node: str) -> Iterator[None]:
-        """Name this node in the records that the operation writes meanwhile."""
+        """Mark the temporary CIB settings written meanwhile as part of this node's evacuation."""
         self.owner = replace(self.owner, evacuates=node)
         try:
             yield

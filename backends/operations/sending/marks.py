@@ -33,7 +33,8 @@ def why_reserved(node: Node) -> str | None:
 
 
 def new_owner(run: str, since: str | None = None) -> Record:
-    """Return the record of an operation that has set nothing yet."""
+    """Return an empty CIB record with the operation's id, operator and start time, as the template
+    for the records of its temporary settings."""
     now = datetime.fromtimestamp(time.time(), UTC)
     return Record("", run, _read_login(), since or f"{now:%Y-%m-%dT%H:%M:%SZ}")
 

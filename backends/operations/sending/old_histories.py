@@ -33,7 +33,7 @@ Stay = tuple[str, str]
 
 
 class HistoryCleaner:
-    """Clears the histories for one write, and remembers them between its attempts."""
+    """Clears VMs' operation histories on their migration targets before one CIB write."""
 
     def __init__(self, run: Sender, send: Callable[[Command, str | None], Awaitable[None]]) -> None:
         """`send` journals and sends a command, and reports it under the name of the given VM."""
@@ -44,7 +44,8 @@ class HistoryCleaner:
     async def clear_dangerous(
         self, wanted: Sequence[Command], actions: Sequence[Action], safeguards: Safeguards
     ) -> bool:
-        """Clear the histories that endanger these migrations. Return whether there were any."""
+        """Clear each VM's old operation history on its migration target, where that could make
+        Pacemaker stop a guest. Return whether there was any to clear."""
         stays = list(earlier_stays(self._run.cluster, actions))
         if not stays:
             stays = [each for each in safeguards.list_probes(actions) if each not in self._cleared]
@@ -57,7 +58,8 @@ class HistoryCleaner:
         return True
 
     async def _clear(self, stays: Sequence[Stay], *, in_bulk: bool) -> None:
-        """Clear these histories and wait for the probes. Raises `Refused` or `Outdated`."""
+        """Clear the operation history of these pairs of VM and node, and wait for Pacemaker to
+        reprobe them. Raises `Refused` or `Outdated`."""
         await self._require_no_side_effects(stays)
         if in_bulk:
             stays = await self._delete_in_bulk(stays)
@@ -68,7 +70,8 @@ class HistoryCleaner:
         await self._wait_for_probes(stays)
 
     async def _require_no_side_effects(self, stays: Sequence[Stay]) -> None:
-        """Wait until nothing migrates. Raise `Refused` if clearing would make Pacemaker act."""
+        """Wait until nothing migrates. Raise `Refused` if clearing the operation history of these
+        pairs of VM and node would make Pacemaker act on a resource."""
         refreshes = [history_commands.clear_node_history(vm, node) for vm, node in stays]
         while True:
             await self._run.wait_for_migrations()
@@ -80,7 +83,8 @@ class HistoryCleaner:
                 return
 
     async def _delete_in_bulk(self, stays: Sequence[Stay]) -> Sequence[Stay]:
-        """Delete many histories with each command. Return those that are left."""
+        """Delete the operation history of many pairs of VM and node with each command. Return the
+        pairs that still have to be cleared one by one."""
         for deletion in list_deletions(self._run.cluster, stays):
             # If sudo or an ACL forbids it, they are cleared one by one.
             with suppress(NotPermitted, CommandFailed, WorkflowFailed):
@@ -91,7 +95,8 @@ class HistoryCleaner:
         return stays
 
     async def _wait_for_probes(self, stays: Iterable[Stay]) -> None:
-        """Wait until the cluster state shows each history as cleared. Raises `WorkflowFailed`."""
+        """Wait until each VM's operation history on the given node is cleared, and any new probe
+        has ended. Raises `WorkflowFailed`."""
         for vm, node in stays:
             what = f"Pacemaker to clear the history of {vm} on {node}"
             is_cleared = partial(_is_cleared, self._run.backend, node)

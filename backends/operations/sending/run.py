@@ -79,17 +79,19 @@ class Supervision(Protocol):
 
     @property
     def safeguards(self) -> Safeguards:
-        """What the writes within `steering` have given their migrations."""
+        """The temporary settings, such as `on-fail=block`, of this run's migrations so far."""
 
     @property
     def run(self) -> Run:
-        """The run with which it acts, and which has the journal entry of the supervision."""
+        """The `Run` through which the supervisor journals and sends its own commands."""
 
     def steering(self, run: Run, recalled: Safeguards) -> AbstractContextManager[None]:
-        """Steer the migrations of this run. `recalled`: those that an interrupted run began."""
+        """Supervise only this run's migrations within the context. `recalled`: the temporary
+        migration settings that it had made before an interruption."""
 
     def add_safeguards(self, safeguards: Safeguards) -> None:
-        """Journal the safeguards of the next write, and steer its migrations by them."""
+        """Remember and journal which VMs are about to get `on-fail=block`, and their downtime
+        limits."""
 
     def observing(self, observer: Callable[[Cluster], None]) -> AbstractContextManager[None]:
         """Call the observer with each cluster state."""
@@ -101,13 +103,15 @@ class Supervision(Protocol):
         """Report a migration's progress, and return its outcome. Raises `WorkflowFailed`."""
 
     async def wait_for_rescues(self) -> bool:
-        """Wait until no VM is being guarded or recovered, and return whether one was."""
+        """Wait for running aborts, recoveries and arrival checks. Return whether any was a rescue,
+        which puts a VM into maintenance mode."""
 
     async def recover_blocked(self) -> bool:
-        """Recover the protected VMs that are blocked, and return whether any was rescued."""
+        """Recover this operation's VMs that are blocked by a failed migration. Return whether any
+        VM was rescued meanwhile."""
 
     def list_setbacks(self) -> list[Setback]:
-        """Return the failures of migrations that no outcome has reported."""
+        """Return the migration failures that `follow` has not returned to a caller."""
 
 
 class Run(ConsentChecker, frozen=True, kw_only=True):
@@ -128,7 +132,7 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
 
     @property
     def safeguards(self) -> Safeguards:
-        """What the writes so far have given their migrations."""
+        """The temporary settings, such as `on-fail=block`, of this run's migrations so far."""
         return self.supervisor.safeguards
 
     @property
@@ -139,7 +143,7 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
 
     @property
     def records(self) -> list[Record]:
-        """The records that this run must revert."""
+        """The CIB records of the temporary settings that this run must revert."""
         return [
             each
             for each in self.cluster.records
@@ -147,12 +151,13 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         ]
 
     def about(self, vm: str) -> Run:
-        """Return a copy whose progress reports name this VM."""
+        """Return a copy of this run whose progress reports name this VM."""
         return replace(self, subject=vm)
 
     @contextmanager
     def begin(self, intent: Intent) -> Iterator[Run]:
-        """Yield a part with a new journal entry. Raises `BadConfiguration` without a journal."""
+        """Open a journal entry, and yield a copy of this run that writes to it. Raises
+        `BadConfiguration` without a journal."""
         intent = replace(intent, cluster=self.cluster.name, at=time.time(), run=self.life.run)
         intent = replace(intent, losses=tuple(self.losses), terms=self.terms)
         entry = self.journal.create_entry(intent, self.cluster)
@@ -182,10 +187,11 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         check: Check | None = None,
         taken_back: TakenBack = lambda _: (),
     ) -> tuple[Action, ...]:
-        """Wait until nothing migrates, simulate, check guests and data, journal, and send. The
-        migrations that follow get their safeguards. A relevant change meanwhile restarts it all.
+        """Change the cluster safely: wait until nothing migrates, simulate, check guests and data,
+        journal, and send. Begin again if the cluster changes in a relevant way meanwhile.
 
-        `taken_back`: the records that end in the same write, unless their VM migrates again.
+        Resulting migrations get their temporary settings, such as `on-fail=block`. `taken_back`
+        selects temporary settings to revert in the same write, unless their VM migrates again.
         Returns what Pacemaker will do. Raises `Refused` if that harms a guest without consent, and
         what `Writer.send` raises.
         """
@@ -196,8 +202,7 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
     async def _retry_after_errors(
         self, write: Callable[[], Awaitable[_T]], commands: Commands, stage: Stage
     ) -> _T:
-        """Make a write, and again with all its checks if one of Pacemaker's tools returns an error.
-        A single error would otherwise cost a guard, or leave a hold or a constraint behind."""
+        """Call `write`, and retry if a Pacemaker tool fails and the commands are safe to repeat."""
         for _ in range(_RETRIES):
             try:
                 return await write()
@@ -262,7 +267,8 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
     async def _derive_safeguards(
         self, wanted: Sequence[Command], actions: Sequence[Action]
     ) -> Safeguards:
-        """Return the safeguards for the migrations of a write, also those that no plan foresaw."""
+        """Work out the temporary settings, such as `on-fail=block`, for each migration among these
+        actions, planned or not."""
         known = (*self.forecasts, *self.safeguards.forecasts)
         forecasts = await forecast_migrations(
             self.backend, self.journal, actions, self.terms, known
@@ -289,17 +295,24 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         check: Check | None = None,
         taken_back: TakenBack = lambda _: (),
     ) -> None:
-        """Journal and send at once. Only for what cannot wait: a hold, the end of one that keeps
-        a guest down, and a shutdown with a deadline. Raises what `Writer.send` raises."""
+        """Journal and send commands at once, even while VMs migrate, after only the caller's
+        `check`.
+
+        Only for what cannot wait: setting maintenance mode, ending one that keeps a guest down, and
+        a shutdown with a deadline. Raises what `Writer.send` raises.
+        """
         write = partial(self._write_rescue_step, commands, stage, check, taken_back, is_urgent=True)
         await self._retry_after_errors(write, commands, stage)
 
     async def after_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
     ) -> None:
-        """Send a later step of a rescue, which simulates it itself. Wait only for the
-        copies that a change would turn into a restart. The migrations that `check` foresees get
-        their safeguards. Raises what `Writer.send` raises."""
+        """Journal and send commands once no migration runs that a CIB change would turn into a
+        restart. The caller must check their effects, as in `check`.
+
+        Migrations that `check` returns get their temporary settings, such as `on-fail=block`.
+        Raises what `Writer.send` raises.
+        """
         write = partial(
             self._write_rescue_step, commands, stage, check, lambda _: (), is_urgent=False
         )

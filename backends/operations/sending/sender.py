@@ -68,7 +68,7 @@ class Write(Struct, frozen=True):
 
     @property
     def all_edits(self) -> tuple[Command, ...]:
-        """The wanted edits, and those of the safeguards."""
+        """The requested CIB edits, and those that make the resulting migrations safe."""
         return (*self.edits, *self.safeguard_edits)
 
     @property
@@ -131,8 +131,8 @@ class Sender(Waiter, frozen=True):
     async def _commit(
         self, write: Write, baseline: Baseline, may_write: Callable[[Cluster], bool]
     ) -> bool:
-        """Write for the newest epoch, and again if an irrelevant change was faster. Return `False`
-        if the checks have to be made again."""
+        """Send a checked change for the CIB's newest epoch, and retry if an unrelated change came
+        first. Return `False` if the safety checks have to be repeated."""
         tried = None
         for _ in range(_WRITES_PER_CHECK):
             baseline.add(await self.backend.configuration())
@@ -169,8 +169,8 @@ class Sender(Waiter, frozen=True):
     def _make_patch(
         self, write: Write, cib: bytes, edits: Sequence[Command]
     ) -> tuple[Command | None, int]:
-        """Return the patch that makes these edits and reverts the write's records, and the epoch
-        that it is for. The patch is `None` if nothing would change."""
+        """Return the CIB patch that makes these edits and reverts `write.reverted`, and the epoch
+        that it applies to. The patch is `None` if nothing would change."""
         editor = Editor(cib, self.life.owner)
         patch = editor.write(
             edits, write.reverted, write.safeguards.denied, followed_by=write.tool_commands

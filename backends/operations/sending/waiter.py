@@ -100,8 +100,8 @@ class Waiter(Struct, frozen=True):
         )
 
     async def let_migrations_begin(self, concerns: Callable[[str, str | None], bool]) -> None:
-        """Wait until the state shows those that Pacemaker is about to begin. `concerns` chooses
-        them, by VM and target."""
+        """If the scheduler plans migrations that `concerns` selects by VM and target, wait briefly
+        until the cluster state shows that one has begun."""
         due = {
             each.resource
             for each in await self.backend.simulate(())
@@ -131,8 +131,8 @@ def expects_migration(cluster: Cluster, own_run: str) -> bool:
 
 
 def is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
-    """Whether a change during this migration would restart the guest: nobody guards the VM, and it
-    has run on the target before."""
+    """Return whether a CIB change during this migration would restart the guest: the VM is not in
+    maintenance mode, and has run on the target before."""
     vm = cluster.vm(name)
     return vm is not None and not vm.maintenance and ran_on_before(vm, target or "")
 
@@ -159,11 +159,8 @@ def require_progress(cluster: Cluster) -> None:
 
 
 def why_unpredictable(cluster: Cluster, actions: Iterable[Action]) -> str | None:
-    """Return a refusal if these actions concern a VM that is migrating.
-
-    The write waits for all migrations. But the scheduler was asked during the copy, when it answers
-    any change for that VM with a restart, so the plan would ask for the wrong consent.
-    """
+    """Return a refusal if these actions concern a migrating VM. During a migration the scheduler
+    predicts a restart for any change to that VM, so the plan would be wrong."""
     for action in actions:
         if cluster.migration(action.resource) is not None:
             return f"this concerns {action.resource}, which is migrating; wait until it has arrived"

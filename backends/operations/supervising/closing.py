@@ -104,11 +104,13 @@ class ClosingCheck:
             raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
 
     def waive(self) -> None:
-        """Skip an interim check after which nothing is sent."""
+        """Skip the check of the guests at the end of `watching`, when no further command
+        follows."""
         self._is_waived = True
 
     def _observe(self, cluster: Cluster) -> None:
-        """Take a state. The writes may have edited, moved or held more than the plan knew."""
+        """Note the guests' states, and add the resources that the operation has touched since its
+        plan to those for which it is responsible."""
         safeguards = self._supervisor.safeguards.vms
         touched = [name for each in safeguards for name in (each.vm, *each.dependents)]
         touched += self._supervisor.edited
@@ -117,7 +119,8 @@ class ClosingCheck:
         self._ledger.take(cluster)
 
     async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
-        """Return the last line. The causes for which it has no room become notes above it."""
+        """Combine these errors and their causes from the logs into the operation's final error.
+        Report further causes as notes."""
         vms = self._ledger.scope.resources
         node = self._backend.cluster.node(self._subject)
         if node is not None and not self._is_interim and any(each.is_past for each in setbacks):
@@ -132,8 +135,8 @@ class ClosingCheck:
         return conclusion.error
 
     async def settle(self) -> None:
-        """Wait, once, until the transitions have ended. Raises `WorkflowFailed` if that is not
-        known."""
+        """Wait until Pacemaker's transitions have ended; later calls return at once. Raises
+        `WorkflowFailed` after a timeout."""
         if self._is_settled:
             return
         self._is_settled = True
@@ -204,7 +207,8 @@ class ClosingCheck:
         return self._select_awaited((*busy, *self._ledger.missing().difference(self._consented)))
 
     def _select_awaited(self, resources: Iterable[str]) -> set[str]:
-        """Select the resources of the plan, and every guest that nobody else moves."""
+        """Select the resources to wait for: those of the plan, and guests that nobody else
+        moves."""
         return {
             name
             for name in map(_strip_instance, resources)
@@ -221,7 +225,8 @@ class ClosingCheck:
         }
 
     async def _judge_guests(self) -> dict[str, str]:
-        """Report what is unrelated, and return the harm that the operation may have caused."""
+        """Describe, by VM, the unconfirmed harm to guests that the operation may have caused.
+        Report harm with another cause as a note."""
         ledger = self._ledger
         self._observe(self._backend.cluster)
         if not ledger.surprises(self._consented) and ledger.notes().keys() <= {*self._consented}:

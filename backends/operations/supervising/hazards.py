@@ -49,10 +49,10 @@ class UntrackedCopies:
         self._seen: dict[str, _FirstSighting] = {}
 
     def is_untracked(self, cluster: Cluster, vm: VM) -> bool:
-        """Whether this VM was being copied, and Pacemaker no longer waits for the end of that.
+        """Return whether Pacemaker has lost track of this VM's migration, as after a change of DC.
 
-        Call it with each new cluster state. It is true only once for each copy, and never in
-        maintenance, where the VM is taken care of already.
+        Call it with each new cluster state. It is true only once for each migration, and never for
+        a VM in maintenance mode.
         """
         migration, copy = cluster.migration(vm.id), self._seen.get(vm.id)
         if vm.maintenance:
@@ -134,7 +134,8 @@ class StandingTransitions:
 
 
 def read_transition_inputs(cluster: Cluster) -> object:
-    """Return all whose change aborts a transition; `None` if that is not known."""
+    """Return a value that changes whenever Pacemaker would abort a transition; `None` if
+    unknown."""
     if cluster.version is None or cluster.status_digest is None:
         return None
     epochs = cluster.version.admin_epoch, cluster.version.epoch
@@ -161,11 +162,13 @@ class EndangeredCopies:
         self._protected: set[str] = set()
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
-        """Return those of these VMs whose copies need a guard. Call it with each new state."""
+        """Return the migrating VMs that need maintenance mode to avoid a restart: they have lost
+        `on-fail=block`, or the scheduler no longer lets them arrive. Call it with each new
+        state."""
         return self._find_unprotected(vms) | await self._find_futile(vms)
 
     def _find_unprotected(self, vms: Collection[str]) -> frozenset[str]:
-        """Return the VMs that are being copied, and no longer have the protection that they had."""
+        """Return the migrating VMs that have lost `on-fail=block`, or whose failures now expire."""
         cluster = self._backend.cluster
         copied = [*filter(None, (cluster.vm(name) for name, _ in _list_copies(cluster, vms)))]
         recorded = (r for r in cluster.records if any(s.name == "on-fail" for s in r.settings))
@@ -176,8 +179,8 @@ class EndangeredCopies:
         return frozenset(vm.id for vm in copied if vm.id in expected - self._protected)
 
     async def _find_futile(self, vms: Collection[str]) -> frozenset[str]:
-        """Return those of these VMs that are being copied, but that the scheduler would not let
-        arrive. The result is empty if nothing has changed since it was last asked."""
+        """Return the migrating VMs that the scheduler no longer wants to migrate to their target;
+        none if the CIB is unchanged since the last simulation."""
         cluster, began = self._backend.cluster, time.monotonic()
         copied = _list_copies(cluster, {*vms} - self._transitions.find(cluster))
         if not copied or cluster.version == self._asked:
@@ -198,10 +201,8 @@ class EndangeredCopies:
     def _assume_the_worst(
         self, vms: Collection[str], asked_at: float, limit_s: float
     ) -> frozenset[str]:
-        """Return the copies to guard while the scheduler does not answer.
-
-        A needless guard stops no guest. But if only the queried node was lost, another one
-        answers soon, so a copy that nothing speaks against gets `limit_s`."""
+        """Return the migrating VMs to put into maintenance mode as a precaution while simulations
+        fail: first those with a visible sign of trouble, and after `limit_s` all."""
         if self._unanswered_since is None:
             self._unanswered_since = asked_at
         cluster = self._backend.cluster
@@ -212,15 +213,16 @@ class EndangeredCopies:
 
 
 class NewDependents:
-    """Finds protected copies on whose VM another guest has come to depend since they began. That
-    guest has no hold, so a failure of the copy would stop it."""
+    """Finds migrating VMs on which another guest has come to depend since the migration began. That
+    guest is not in maintenance mode, so a failed migration would stop it."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._asked: object = None
 
     async def find(self, safeguards: Safeguards) -> frozenset[str]:
-        """Return the VMs whose copies need a guard. Call it with each new state."""
+        """Return the migrating VMs with a new dependent guest, which a failed migration would stop.
+        Call it with each new state."""
         cluster = self._backend.cluster
         copied = sorted(vm for vm, _ in _list_copies(cluster, safeguards.protected))
         epoch = cluster.version.epoch if cluster.version else None
@@ -239,7 +241,8 @@ class NewDependents:
 
 
 def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:
-    """Return the copied VMs whose target is closed to them; all if any migration has failed."""
+    """Return the migrating VMs that may no longer run on their target; all migrating VMs if any
+    migration has failed."""
     has_failure = any(map(failed_migration, cluster.vms))
     suspects = set()
     for name, target in _list_copies(cluster, vms):
@@ -252,7 +255,8 @@ def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:
 
 
 def _list_copies(cluster: Cluster, vms: Collection[str]) -> set[tuple[str, str | None]]:
-    """Return those of these VMs that are being copied without a guard, with their targets."""
+    """Return those of these VMs that migrate their memory now and are not in maintenance mode, with
+    their targets."""
     copies = set()
     for migration in cluster.migrations:
         if migration.vm not in vms or migration.phase is not Phase.COPYING:

@@ -60,7 +60,7 @@ async def protect_permanently(run: Run) -> None:
 
 @asynccontextmanager
 async def supervise_again(run: Run) -> AsyncIterator[Run]:
-    """Supervise an interrupted operation with the safeguards that its journal has recorded."""
+    """Resume supervising an interrupted operation's migrations, with the journaled settings."""
     own = run.entry.intent
     if isinstance(own, SupervisionIntent):
         yield replace(run, terms=own.terms or _infer_terms(own))
@@ -74,7 +74,8 @@ async def supervise_again(run: Run) -> AsyncIterator[Run]:
 
 
 def _infer_terms(intent: SupervisionIntent | None) -> MigrationTerms:
-    """Return the terms of an earlier release's operation, which has recorded only their effect."""
+    """Infer the migration policy from a journal entry of an older vmferry, which did not store
+    it."""
     if intent is None:
         return DEFAULT_TERMS
     max_pause_ms = min(intent.pauses_ms.values(), default=None)
@@ -82,7 +83,8 @@ def _infer_terms(intent: SupervisionIntent | None) -> MigrationTerms:
 
 
 async def _recall_safeguards(run: Run, intent: SupervisionIntent) -> Safeguards:
-    """Rebuild the safeguards of an interrupted operation from its journal entry."""
+    """Rebuild from an interrupted operation's journal entry which VMs have `on-fail=block`, and
+    their downtime limits. Read their dependencies from the CIB."""
     protected = [each.vm for each in intent.protected]
     pauses_ms = dict.fromkeys(protected, DEFAULT_MAX_PAUSE_MS) | dict(intent.pauses_ms)
     vms = [name for name in pauses_ms if run.cluster.vm(name) is not None]
@@ -100,10 +102,11 @@ async def _recall_safeguards(run: Run, intent: SupervisionIntent) -> Safeguards:
 async def supervise(
     run: Run, recalled: Safeguards = _NO_SAFEGUARDS, *, winds_up: bool = True
 ) -> AsyncIterator[None]:
-    """Run an operation within this context. Raises `WorkflowFailed` if a migration has failed.
+    """Supervise the migrations begun in this context, then recover blocked VMs and revert the
+    temporary CIB settings. Raises `WorkflowFailed` if a migration has failed.
 
-    If it is cancelled, its records stay until any vmferry takes them back. `recalled`: the
-    safeguards that an interrupted run has set.
+    After a cancellation the settings stay until any vmferry reverts them. `recalled`: the settings
+    that an interrupted run has made.
     """
     setbacks: list[Setback] = []
     with run.supervisor.steering(run, recalled):
@@ -134,8 +137,8 @@ def has_supervision_entry(run: Run) -> bool:
 
 
 async def _wind_up(supervisor: Supervision) -> None:
-    """Wait for the last migration, recover what is blocked, and revert the records. Raises
-    `WorkflowFailed` if any of them stays."""
+    """Wait for the last migration, recover blocked VMs, and revert the temporary CIB settings.
+    Raises `WorkflowFailed` if a setting stays."""
     vms: set[str] = set()
     for _ in range(_ROUNDS):
         run = _find_supervising_run(supervisor)
@@ -167,7 +170,8 @@ async def _wind_up(supervisor: Supervision) -> None:
 
 
 def _require_all_reverted(run: Run) -> None:
-    """Raise `WorkflowFailed` if a safeguard of this run is still set, or its record unreadable."""
+    """Raise `WorkflowFailed` if a temporary migration setting of this run is still in the CIB, or
+    the record of one is unreadable."""
     for record in run.records:
         if record.unreadable:
             what = f"{record.resource} keeps {describe_settings(record)}"
@@ -180,7 +184,8 @@ def _require_all_reverted(run: Run) -> None:
 
 
 def _close_entry(run: Run) -> None:
-    """Close the supervision's entry, unless only it knows of a protection that is still needed."""
+    """Close the supervision's journal entry, unless it is the only trace of a temporary
+    `on-fail=block` that a VM still needs."""
     if run.entries and not any(
         needs_block(run.cluster, each.cause) for each in _list_old_records(run)
     ):
@@ -188,26 +193,29 @@ def _close_entry(run: Run) -> None:
 
 
 def _is_rescued_by_colleague(run: Run) -> bool:
-    """Return whether another running operation guards a VM on which this one has a record."""
+    """Return whether another running operation has put a VM into maintenance mode to rescue it,
+    while this run has temporary settings on that VM."""
     own = {each.resource for each in run.records}
     guards = (r for r in run.cluster.records if r.maintenance and r.cause == r.resource)
     return any(r.resource in own and r.run != run.life.run and not r.is_abandoned for r in guards)
 
 
 def _find_supervising_run(supervisor: Supervision) -> Run:
-    """Return the run with the entry of the supervision, if any. Other entries have been closed."""
+    """Return the supervisor's `Run`, without journal entries unless one is the supervision's
+    own."""
     run = supervisor.run
     return run if has_supervision_entry(run) else replace(run, entries=())
 
 
 def _is_safeguard_left(record: Record) -> bool:
-    """Return whether the record has more than a guard or a stop, which are reported elsewhere."""
+    """Return whether the CIB record lists a temporary setting other than the resource's own stop or
+    the maintenance mode of its own rescue, which are reported elsewhere."""
     return any(each.cause != record.resource for each in record.settings)
 
 
 async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
-    """Wait until none is running, and none of these VMs is about to migrate, as one does that
-    returns after its move. Raises `WorkflowFailed` if Pacemaker does not answer."""
+    """Wait until no migration is running, and the scheduler plans none for these VMs. Raises
+    `WorkflowFailed` if Pacemaker does not answer."""
     idle_limit = TimeLimit(stretch(BEGINS_WITHIN_S))
     stuck_limit = TimeLimit(stretch(STUCK_AFTER_S))
 
@@ -245,7 +253,8 @@ async def _is_migration_due(backend: Backend, vms: Collection[str]) -> bool:
 
 
 async def _take_back(run: Run) -> bool:
-    """Revert the records that are no longer needed, and return whether Pacemaker acts on that."""
+    """Revert the temporary CIB settings that are no longer needed. Return whether that makes
+    Pacemaker act on any resource."""
 
     def list_spent(cluster: Cluster) -> list[Record]:
         records = (*run.records, *_list_old_records(run))
@@ -262,7 +271,7 @@ async def _take_back(run: Run) -> bool:
 
 
 def _list_old_records(run: Run) -> list[Record]:
-    """Return as records the settings that an earlier release has noted only in the journal."""
+    """Return the temporary settings that an older vmferry noted in the journal, not in the CIB."""
     return as_records(
         each for entry in run.entries for note in entry.notes for each in note.blocked
     )

@@ -41,7 +41,8 @@ class State(Enum):
 
     @property
     def has_guard(self) -> bool:
-        """Whether this operation guards the present migration, or has begun to."""
+        """Whether this operation has put the migrating VM into maintenance mode, or has begun
+        to."""
         return self in (State.GUARDING, State.GUARDED)
 
 
@@ -79,7 +80,7 @@ BEFORE_OUTCOME = RESCUES | {Step.ABORT, Step.CHECK_ARRIVAL}
 
 
 class AbortCause(Enum):
-    """Why the supervisor gives a copy up."""
+    """Why the supervisor aborts a migration."""
 
     TARGET_LOST = auto()
     STALE_REPLICA = auto()
@@ -134,7 +135,8 @@ class Situation(Struct, frozen=True, kw_only=True):
 
     @property
     def is_move(self) -> bool:
-        """Whether a move with its own constraint and journal entry awaits the outcome."""
+        """Whether the VM migrates by an explicit move, with its own location constraint and journal
+        entry."""
         return self.claim is not None and self.claim.is_move
 
     @property
@@ -226,7 +228,7 @@ def why_guard(now: Situation) -> MoveOutcome | None:
 
 
 def _judge_hazard(now: Situation) -> MoveOutcome | None:
-    """Return why the end of the copy would restart the guest against the operator's wish."""
+    """Return why Pacemaker would restart the guest without consent when its migration ends."""
     claim, migration = now.claim, now.migration
     if claim is None or not claim.is_move:
         return now.hazard
@@ -241,7 +243,8 @@ def _judge_hazard(now: Situation) -> MoveOutcome | None:
 
 
 def _needs_other_pause(now: Situation, copy: Copy, migration: Migration) -> bool:
-    """Return whether the guest's allowed pause is too short for this pass, or over the budget."""
+    """Return whether the migration's maximum downtime is too low for the present memory iteration,
+    or above the operator's limit."""
     if now.safeguard is None or not migration.iteration:
         return False
     if migration.remaining_bytes == 0:
@@ -253,7 +256,8 @@ def _needs_other_pause(now: Situation, copy: Copy, migration: Migration) -> bool
 
 
 def _choose_abort(now: Situation, cause: AbortCause) -> Step | None:
-    """Return the step that ends the copy without stopping a guest; `None` if that has to wait."""
+    """Choose whether to abort the migration directly or to set maintenance mode first, so that no
+    guest stops. Return `None` while maintenance mode is still being set."""
     if now.state is State.GUARDING:
         return None  # Until all holds are set, the failure could stop a guest.
     if now.state is State.GUARDED or now.vm.maintenance or _fails_harmlessly(now):
@@ -264,7 +268,7 @@ def _choose_abort(now: Situation, cause: AbortCause) -> Step | None:
 
 
 def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | None:
-    """Return why the copy has to be aborted; `None` if it may go on."""
+    """Return why the migration has to be aborted; `None` if it may go on."""
     vm, target = now.vm, now.cluster.node(migration.target or "")
     if copy.stale_replica is not None:
         return AbortCause.STALE_REPLICA
@@ -282,5 +286,5 @@ def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | 
 
 
 def _fails_harmlessly(now: Situation) -> bool:
-    """Return whether a failed copy would block this VM, and affect no other resource."""
+    """Return whether a failed migration would only block this VM, and affect no other resource."""
     return now.is_protected and now.safeguard is not None and not now.safeguard.dependents

@@ -105,8 +105,8 @@ class Supervisor:
 
     @contextmanager
     def steering(self, run: Run, recalled: Safeguards) -> Iterator[None]:
-        """Supervise only this run within the context. `recalled`: the safeguards that it had set
-        before an interruption."""
+        """Supervise only this run's migrations within the context. `recalled`: the temporary
+        migration settings that it had made before an interruption."""
         outer = self.run, self.safeguards, self._vms, self._entries
         self.run, self.safeguards, self._vms = run, recalled, {}
         try:
@@ -117,7 +117,8 @@ class Supervisor:
             self.run, self.safeguards, self._vms, self._entries = outer
 
     def add_safeguards(self, safeguards: Safeguards) -> None:
-        """Journal the safeguards of the next write, and steer its migrations by them."""
+        """Remember and journal which VMs are about to get `on-fail=block`, and their downtime
+        limits."""
         known = {(each.vm, each.protect) for each in self.safeguards.vms}
         if new := [each for each in safeguards.vms if (each.vm, each.protect) not in known]:
             self._journal_safeguards(new)
@@ -171,7 +172,8 @@ class Supervisor:
             supervised.end_claim(MoveOutcome.UNDERWAY)
 
     async def wait_for_rescues(self) -> bool:
-        """Wait until no VM is being guarded or recovered, and return whether one was."""
+        """Wait for running aborts, recoveries and arrival checks. Return whether any was a rescue,
+        which puts a VM into maintenance mode."""
         self._begin_due_steps()
         had_rescue = False
         while due := {t: step for t, (_, step) in self._workers.items() if step in _AWAITED}:
@@ -181,7 +183,8 @@ class Supervisor:
         return had_rescue
 
     async def recover_blocked(self) -> bool:
-        """Recover the protected VMs that are blocked, and return whether any was rescued."""
+        """Recover this operation's VMs that are blocked by a failed migration. Return whether any
+        VM was rescued meanwhile."""
         had_rescue = await self.wait_for_rescues()
         if not self.run.entries:
             return had_rescue
@@ -194,7 +197,7 @@ class Supervisor:
         return had_rescue
 
     def list_setbacks(self) -> list[Setback]:
-        """Return the failures of migrations that no outcome has reported."""
+        """Return the migration failures that `follow` has not returned to a caller."""
         return [setback for vm in self._vms.values() for setback in vm.list_setbacks()]
 
     async def stop(self) -> None:
@@ -221,8 +224,8 @@ class Supervisor:
                     self._report_wait(self.run.cluster)
 
     def _begin_due_steps(self, endangered: Collection[str] = ()) -> None:
-        """Begin each step that the newest state calls for. `endangered`: the VMs whose copies need
-        a guard, as the scheduler has just shown."""
+        """Report each supervised VM's progress, and begin the steps it needs now, such as an abort.
+        `endangered`: the migrating VMs that need maintenance mode so that no guest stops."""
         if self._is_stopped:
             return
         cluster = self.run.cluster
@@ -266,7 +269,8 @@ class Supervisor:
                 hazard = None  # One hazard gets one guard.
 
     def _ask_scheduler(self) -> None:
-        """Ask in the background which copies need a guard, unless that question is still open."""
+        """Check in the background which migrating VMs need maintenance mode so that no guest stops,
+        and act on the answer. Do nothing if such a check is running."""
 
         async def ask() -> None:
             asked = None
@@ -357,7 +361,7 @@ class Supervisor:
 def _describe_progress(
     cluster: Cluster, vm: VM, target: str | None, ahead: Collection[str]
 ) -> Progress:
-    """Describe the migration of a VM, or that of the companion whose turn comes first."""
+    """Describe the progress of a VM's migration, or of the migration that it is queued behind."""
     migration = cluster.migration(vm.id)
     copies = [m for m in cluster.migrations if m.vm in ahead and m.phase is Phase.COPYING]
     if silence := cluster.stale_pacemaker():

@@ -64,7 +64,7 @@ class _Claimant(Struct, frozen=True):
 
 
 class _Abort(Struct, frozen=True):
-    """A copy that the supervisor has given up."""
+    """A migration that the supervisor has aborted."""
 
     target: str | None
     explanation: VmferryError
@@ -82,7 +82,7 @@ class _QuietTime:
         self._status = None
 
     def measure_s(self, cluster: Cluster, vm: VM) -> float:
-        """Take a cluster state, and return the seconds since anything has happened."""
+        """Return for how many seconds the VM has been unchanged in an idle cluster that answers."""
         status = (vm.state, vm.nodes, vm.history)
         if status != self._status or cluster.stale_pacemaker() or is_busy(cluster):
             self._status = status
@@ -118,7 +118,7 @@ class SupervisedVM:
 
     @property
     def _safeguard(self) -> Safeguard | None:
-        """The protection and tuning that this operation has given the VM's migration."""
+        """The temporary settings, such as `on-fail=block`, of the VM's migration."""
         return self.run.safeguards.of(self.id)
 
     # Claims
@@ -130,7 +130,7 @@ class SupervisedVM:
 
     @property
     def claiming_run(self) -> Run:
-        """The part of the operation that has claimed the VM; otherwise the whole."""
+        """The `Run` that awaits this VM's migration, or else that of the whole operation."""
         return self._claimant.run if self._claimant else self.run
 
     def accept_claim(self, run: Run, claim: Claim) -> asyncio.Future[Outcome]:
@@ -144,7 +144,7 @@ class SupervisedVM:
         return self._claimant.outcome
 
     def end_claim(self, end: MoveOutcome | BaseException) -> None:
-        """End the claim with its outcome, or with the error that prevents one."""
+        """Pass the migration's outcome, or an error, to the move or evacuation that awaits it."""
         claimant = self._claimant
         self._claimant = None
         if claimant is None or claimant.outcome.done():
@@ -155,7 +155,7 @@ class SupervisedVM:
             claimant.outcome.set_exception(end)
 
     def list_setbacks(self) -> list[Setback]:
-        """Return why the copy was aborted, and the failures that no claim has received."""
+        """Return why the migration was aborted, and the VM's failures that no move has received."""
         abort = self._last_abort
         if abort is None:
             return [*self._setbacks]
@@ -165,7 +165,8 @@ class SupervisedVM:
         return [Setback(abort.explanation, {}, is_cause=True), *self._setbacks]
 
     def _record_failure(self, error: VmferryError, *, is_claimed: bool) -> None:
-        """Keep an error for the outcome of the claim, or else as a setback of the operation."""
+        """Keep an error for the move that awaits this VM (`is_claimed`), or else for the
+        operation's final message."""
         if is_claimed:
             self._outcome = replace(self._outcome, failure=error)
         else:
@@ -200,7 +201,8 @@ class SupervisedVM:
         )
 
     def _judge_state(self, vm: VM, migration: Migration | None, running: Collection[Step]) -> State:
-        """Return the state outside a known copy. During one, only `_enter_state` changes it."""
+        """Derive the VM's supervision state from the cluster, while no memory transfer is
+        tracked."""
         if migration is not None:
             return State.MIGRATING
         if not RESCUES.isdisjoint(running):
@@ -212,12 +214,12 @@ class SupervisedVM:
         return State.AT_REST
 
     def _enter_state(self, state: State) -> None:
-        """Record how far the guard of the copy has come, unless the copy has ended meanwhile."""
+        """Set the VM's supervision state, unless its memory transfer has ended meanwhile."""
         if self._copy is not None:
             self._state = state
 
     def _measure_copy(self, vm: VM, migration: Migration) -> None:
-        """Take the copy's progress, and note whether it has stalled or is too slow."""
+        """Sample the migration's progress, and note whether it has stalled or is too slow."""
         if self._copy is None or self._meter is None:
             planned = self._safeguard
             sizes = (planned.resident_bytes, planned.dirty_rate) if planned else (None, None)
@@ -227,7 +229,7 @@ class SupervisedVM:
         self._update_copy(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 
     def _update_copy(self, **facts: Any) -> None:
-        """Replace fields of the remembered `Copy`, unless it has ended."""
+        """Update what is known of the VM's memory transfer, unless that has ended."""
         if self._copy is not None:
             self._copy = replace(self._copy, **facts)
 
@@ -239,8 +241,8 @@ class SupervisedVM:
         return None if end in (MoveOutcome.UNDERWAY, MoveOutcome.BLOCKED) else end
 
     def _list_futile_holds(self, cluster: Cluster) -> list[Hold]:
-        """Return the holds for this VM's sake that keep something down. While the VM itself is in
-        maintenance mode, its rescue needs them, and ends them."""
+        """Return the resources in maintenance mode for this VM's migration that are down, or delay
+        a failover. Return none while the VM itself is in that mode, since its rescue needs them."""
         for_its_sake = (record for record in self.run.records if record.cause == self.id)
         holds = list_held(record for record in for_its_sake if record.resource != self.id)
         if not holds or require_vm(cluster, self.id).maintenance:
@@ -283,7 +285,8 @@ class SupervisedVM:
         return None
 
     def begin_guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> StepWork:
-        """Note that the copy is guarded, and return the work that this takes."""
+        """Note that the migrating VM is entering maintenance mode, and return the coroutine that
+        keeps it there until the migration has ended."""
         if not self._state.has_guard:
             self._enter_state(State.GUARDING)
         beside = (each.id for each in self.run.cluster.vms if each != vm and failed_migration(each))
@@ -291,8 +294,8 @@ class SupervisedVM:
         return self._guard(vm, claim, hazard)
 
     async def _guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> None:
-        """Hold the VM until its copy has ended, and hand it back. A move then ends with
-        `hazard`."""
+        """Keep the VM in maintenance mode until its migration has ended and it is reprobed. A move
+        that awaits the VM gets `hazard` as its outcome."""
         is_move = claim is not None and claim.is_move
         run = self.claiming_run if claim else self.run
         try:
@@ -305,7 +308,7 @@ class SupervisedVM:
     def _begin_abort(
         self, step: Step, now: Situation, copy: Copy, migration: Migration
     ) -> StepWork:
-        """Note that the copy is given up, and return the work that ends it."""
+        """Note why the migration is given up, and return the coroutine that aborts it."""
         cause = why_abort(now, copy, migration)
         self._update_copy(is_being_aborted=True)
         # The failure makes Pacemaker plan anew, which may endanger any other copy.
@@ -318,7 +321,7 @@ class SupervisedVM:
         return self._guard_and_abort(now.vm, migration.source, protection)
 
     async def _abort(self, vm: VM, source: str) -> None:
-        """End libvirt's migration job on the source, without a guard."""
+        """Abort libvirt's migration job on the source, without setting maintenance mode."""
         try:
             await end_copy(self.run, vm, source)
         except VmferryError:
@@ -326,7 +329,7 @@ class SupervisedVM:
             raise
 
     async def _guard_and_abort(self, vm: VM, source: str, protection: Safeguard | None) -> None:
-        """Hold the VM, end its copy, and hand it back. After an error, allow another attempt."""
+        """Abort the migration under temporary maintenance mode. After an error, allow a retry."""
         try:
             await guard_and_abort(self.run, vm, source, protection)
         except VmferryError:
@@ -338,7 +341,7 @@ class SupervisedVM:
     def _word_abort(
         self, migration: Migration, copy: Copy, cause: AbortCause | None
     ) -> WorkflowFailed:
-        """Return the error that tells the operator why the copy was aborted."""
+        """Return the error that tells the operator why the migration was aborted."""
         aborted = f"the migration of {self.id} was aborted, since"
         if cause is AbortCause.STALE_REPLICA:
             return WorkflowFailed(
@@ -355,7 +358,8 @@ class SupervisedVM:
         return self._safeguard.max_pause_ms if self._safeguard else DEFAULT_MAX_PAUSE_MS
 
     async def _raise_pause(self, vm: VM, migration: Migration, present_ms: int) -> None:
-        """Allow the pause that is due, unless an operator has allowed a longer one meanwhile."""
+        """Set the migration's maximum downtime to what its progress calls for, unless an operator
+        has set a higher one meanwhile."""
         source, due_ms = migration.source, allowed_pause_ms(vm, migration, self._budget_ms)
         self._update_copy(pause_ms=due_ms)
 
@@ -383,12 +387,12 @@ class SupervisedVM:
             self._update_copy(stale_replica=why)
 
     async def _check_guest(self, vm: VM) -> None:
-        """Have a dead guest recovered at once. A running one waits for the other migrations."""
+        """Mark the blocked VM for immediate recovery if its guest has died."""
         if not self.recoveries and await has_died(self.run.backend, vm):
             self.is_recovery_due = True
 
     async def _recover(self, vm: VM, *, is_move: bool) -> None:
-        """Hand the blocked VM back to Pacemaker, and keep its failure for the last line."""
+        """Clear the blocked VM's failed migration, and keep the error for the final message."""
         if (failed := blocking_migration(vm)) is None:
             return
         try:
@@ -410,7 +414,8 @@ class SupervisedVM:
             self._record_failure(error, is_claimed=False)
 
     async def _end_futile_holds(self) -> None:
-        """End the holds for this VM's sake that keep something down, if that harms no guest."""
+        """End the maintenance mode that was set on other resources for this VM's migration, where
+        it keeps a resource down and ending it harms no guest."""
         holds = self._list_futile_holds(self.run.cluster)
 
         async def check() -> Sequence[Action]:

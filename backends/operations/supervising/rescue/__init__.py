@@ -1,1 +1,1 @@
-"""Abort, guard or recover a migration, so that its guest keeps running."""
+"""Keep a guest running through a migration that fails or is aborted, by maintenance mode."""

@@ -19,7 +19,8 @@ from backends.operations.supervising.rescue.mode import RescueMode
 
 
 def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, ...]:
-    """Return the constraints that a plan of this rescue proposes to remove."""
+    """Return the location constraints that an abort or a recovery proposes to remove, so that
+    Pacemaker does not repeat the migration."""
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return vm.group_constraints
@@ -32,7 +33,8 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
-    """Return the edits that remove the constraints of the VM, and of the VMs that it follows."""
+    """Return the CIB edits that remove the location constraints of the VM's move. For an abort,
+    include those of the VMs whose move takes this one along."""
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
@@ -44,22 +46,24 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
 
 
 def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
-    """Return the edits that remove the constraints of the VM's group."""
+    """Return the CIB edits that remove a move's location constraints from the VM's resource
+    group."""
     vm = require_vm(cluster, intent.vm)
     group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
     return _list_clearing_of(intent, group, intent.target)
 
 
 def _list_clearing_of(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
-    """Return the edits that remove those of one VM's constraints that this rescue may remove."""
+    """Return the CIB edits that remove one VM's location constraints: those that the confirmed plan
+    has shown, or without a plan those that caused its migration."""
     if intent.shown is None:
         return clearing_own(vm, target, intent.earlier or ())
     return clearing_only(vm, intent.shown, target)
 
 
 def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
-    """Yield the VMs whose move takes this one along, with their targets. Such a move is the only
-    one of its operation that is under way."""
+    """Yield the VMs whose move makes this VM migrate too, as by a colocation, with their targets.
+    Yield none if this VM has a move of its own."""
     own = [each for each in cluster.records if each.resource == name]
     if any(each.prefers for each in own):
         return  # It has a move of its own.
@@ -74,6 +78,6 @@ def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
 
 
 def _list_vms_ahead(records: Iterable[Record]) -> set[str | None]:
-    """Return the VMs after which these records give a VM its turn to migrate."""
+    """Return the VMs that migrate first, by the temporary order constraints in these records."""
     settings = (setting for record in records for setting in record.settings)
     return {each.value for each in settings if each.name == TURN}

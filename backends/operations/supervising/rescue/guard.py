@@ -20,9 +20,11 @@ from backends.operations.supervising.rescue.start import rescue
 
 
 async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[], None]) -> None:
-    """Hold the VM at once, let its copy end, probe it, and hand it back to Pacemaker.
+    """Put a migrating VM into maintenance mode, let the migration end, reprobe the VM, and let
+    Pacemaker manage it again.
 
-    Without a claim its constraints stay. Raises `WorkflowFailed` and `NotPermitted`.
+    Its location constraints stay unless a move or an evacuation awaits it (`claim`). Raises
+    `WorkflowFailed` and `NotPermitted`.
     """
     intent = replace(make_intent(run.cluster, vm, RescueMode.GUARD), keep=claim is None)
     if claim is not None:
@@ -46,8 +48,9 @@ async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[]
 
 
 async def guard_and_abort(run: Run, vm: VM, source: str, protection: Safeguard | None) -> None:
-    """Abort the copy as `vmferry abort` does. If that is refused and the VM is protected, let the
-    copy fail instead. Raises `Refused` and `WorkflowFailed`."""
+    """Abort a migration under temporary maintenance mode, as `vmferry abort` does. If that is
+    refused and the VM has `on-fail=block`, abort libvirt's job anyway. Raises `Refused` and
+    `WorkflowFailed`."""
     try:
         await rescue(run, vm.id, RescueMode.ABORT, unasked=True)
     except Refused:
@@ -58,8 +61,8 @@ async def guard_and_abort(run: Run, vm: VM, source: str, protection: Safeguard |
 
 
 async def _hold_dependents(run: Run, safeguard: Safeguard) -> None:
-    """Hold the dependents that a failure would stop, unless that would keep the VM from leaving:
-    a guard would then take the copy over, and let it begin again."""
+    """Put the resources that this VM's failed migration would stop into maintenance mode, unless
+    the scheduler would then no longer move the VM."""
     vm, cluster = safeguard.vm, run.cluster
     begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
     losses = (pair for each in run.safeguards.companions for pair in each.losses)

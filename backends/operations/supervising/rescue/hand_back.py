@@ -65,7 +65,8 @@ def is_own_maintenance(run: Run, vm: str) -> bool:
 
 
 def find_own_hold(cluster: Cluster, intent: RescueIntent) -> Hold:
-    """Return the hold of the rescued VM itself: from its record, or else from the journal."""
+    """Return the rescued VM's temporary maintenance mode with the attribute value to restore, from
+    vmferry's record in the CIB or else from the journal."""
     recorded = list_held(filter(None, [find_guard(cluster, intent.vm)]))
     return recorded[0] if recorded else Hold(intent.vm, intent.maintenance)
 
@@ -107,8 +108,12 @@ async def _is_moved_by_group(
 async def _require_harmless_release(
     run: Run, intent: RescueIntent, found: VM, own: Hold, last_node: str | None
 ) -> Sequence[Action]:
-    """Return what Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes
-    the entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
+    """Wait briefly until the VM can safely leave maintenance mode, and return what Pacemaker would
+    then do.
+
+    Raises `WorkflowFailed`, and closes the journal entry, if the VM has to stay in that mode;
+    `Outdated` if it has to be reprobed.
+    """
     limit = TimeLimit(stretch(STARTS_WITHIN_S))
     said = None
     while True:
@@ -141,7 +146,8 @@ def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
 
 
 def _must_stay(cluster: Cluster, intent: RescueIntent) -> bool:
-    """Return whether an abort came in time, and nobody has sent the VM elsewhere since."""
+    """Return whether the VM must stay on its source: its migration was aborted in time, and no
+    location constraint sends it elsewhere now."""
     vm = require_vm(cluster, intent.vm)
     is_in_time = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
     bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
@@ -152,7 +158,7 @@ def _must_stay(cluster: Cluster, intent: RescueIntent) -> bool:
 async def wait_until_stable(
     run: Run, intent: RescueIntent, own: Hold, found: VM, planned: Sequence[Action]
 ) -> VM:
-    """Wait until Pacemaker has done what it planned for the released VM, and return the VM."""
+    """Wait until the VM has settled after the end of its maintenance mode, and return it."""
     vm, before, too_late = intent.vm, own.before, _came_too_late(intent, found)
     if planned and (too_late or found.node is None or require_vm(run.cluster, vm).is_disabled):
         await wait_until_settled(run.backend, [vm])  # until that begins, it seems to rest
@@ -175,7 +181,8 @@ def is_stable(vm: VM) -> bool:
 
 
 def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
-    """Return whether the guard has ended. A colleague's maintenance may have taken its place."""
+    """Return whether vmferry's temporary maintenance mode on the VM has ended, even if an
+    administrator has set their own since."""
     is_held = vm.own_maintenance == resource_commands.HELD or find_guard(cluster, vm.id) is not None
     return vm.own_maintenance == before or not is_held
 

@@ -36,7 +36,8 @@ from backends.operations.supervising.rescue.location import (
 def with_holds(
     cluster: Cluster, vm: str, inner: Sequence[Command], holds: Sequence[Hold]
 ) -> tuple[Command, ...]:
-    """Put these holds around the commands. A held VM that is migrating is probed too."""
+    """Wrap the commands in others that set and end maintenance mode on these resources. Any of them
+    that is migrating is reprobed before that mode ends."""
     migrating = [require_vm(cluster, hold.resource) for hold in holds if hold.migration]
     return (
         *(hold.begin(vm) for hold in holds),
@@ -47,7 +48,8 @@ def with_holds(
 
 
 def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
-    """Return the holds that any operation has set for this VM. Its rescue takes them over."""
+    """Return the other resources that any operation has put into temporary maintenance mode because
+    of this VM."""
     trips = {each.vm: (each.source, each.target) for each in cluster.migrations}
     return tuple(
         Hold(record.resource, record.maintenance.before, trips.get(record.resource))
@@ -59,8 +61,8 @@ def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
 async def find_diverted(
     backend: Backend, rescued: str, rescue: Sequence[Command]
 ) -> tuple[Hold, ...]:
-    """Return holds for the VMs that are on their way to a node where they cannot stay after these
-    commands. Raises what `Backend.simulate` raises."""
+    """Plan temporary maintenance mode for the other VMs that are migrating or about to start, and
+    whose target the `rescue` commands would change. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     names = [vm.id for vm in cluster.vms if is_down(vm) or vm.state is VMState.STOPPING]
     names += (each.vm for each in cluster.migrations if each.phase is Phase.COPYING)
@@ -84,25 +86,26 @@ def _map_targets(actions: Sequence[Action]) -> dict[str, str | None]:
 
 
 def list_recorded_holds(entry: JournalEntry) -> list[Hold]:
-    """Return the holds in this journal entry, the newest for each resource."""
+    """Return the temporary maintenance modes in this journal entry, the newest for each
+    resource."""
     return list({hold.resource: hold for note in entry.notes for hold in note.holds}.values())
 
 
 def record_holds(entry: JournalEntry, holds: Sequence[Hold]) -> None:
-    """Write those of these holds into the journal entry that it does not have yet."""
+    """Journal that these resources get temporary maintenance mode, unless that is already noted."""
     if new := tuple(hold for hold in holds if hold not in list_recorded_holds(entry)):
         entry.note(Stage.PREPARING, f"holding {all_of(hold.resource for hold in new)}", holds=new)
 
 
 async def begin_holds(run: Run, vm: str) -> None:
-    """Put the recorded bystanders into maintenance."""
+    """Set maintenance mode on the other resources that the journal lists for this VM's rescue."""
     for hold in list_recorded_holds(run.entry):
         await run.during_copy(hold.begin(vm), Stage.PREPARING)
 
 
 async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
-    """Hold what a probe of the VM would disturb now. Raises `WorkflowFailed` if that is not enough
-    to keep all guests running."""
+    """Set maintenance mode on the resources that Pacemaker would stop or move while the VM is
+    reprobed. Raises `WorkflowFailed` if a guest would stop even so."""
     cluster, name = run.cluster, intent.vm
     probes = list_probe_commands(cluster, require_vm(cluster, name))
 
@@ -125,8 +128,8 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
 
 
 def find_arrived(run: Run, intent: RescueIntent) -> Iterator[Hold]:
-    """Yield holds for the companions that have gone ahead to the VM's target. If they had to leave
-    it while the VM is guarded, Pacemaker would stop them."""
+    """Plan temporary maintenance mode for the dependent VMs that have already reached this VM's
+    target. Pacemaker would stop them if they had to leave it during this VM's maintenance mode."""
     safeguard = run.safeguards.of(intent.vm)
     if safeguard is None:
         return
@@ -141,7 +144,8 @@ def find_arrived(run: Run, intent: RescueIntent) -> Iterator[Hold]:
 async def locate_bystanders(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing]
 ) -> None:
-    """Let the migrations of held VMs end, and have Pacemaker probe where these run."""
+    """Wait for the migrations of the other VMs that this rescue has put into maintenance mode, and
+    have Pacemaker probe where they run."""
     for hold in list_recorded_holds(run.entry):
         late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
         trip = (late.source, late.target) if late else hold.migration
@@ -157,7 +161,8 @@ async def locate_bystanders(
 
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
-    """End each hold whose end endangers no guest, and wait for the migrations that follow."""
+    """Take the other resources of this rescue out of maintenance mode where that endangers no
+    guest, and wait for what Pacemaker then does."""
     if list_remaining_holds(run):  # Pacemaker starts nothing before that
         await run.until(_is_all_fenced, within_s=FENCED_WITHIN_S)
     while True:  # The end of one hold may make that of another harmless.
@@ -167,8 +172,8 @@ async def end_holds(run: Run, intent: RescueIntent) -> None:
 
 
 async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
-    """End one hold unless that endangers a guest, and wait for what Pacemaker then does. Return
-    whether it has ended."""
+    """Take one resource out of temporary maintenance mode unless that endangers a guest, and wait
+    for what Pacemaker then does. Return whether the mode has ended."""
     actions: Sequence[Action] = ()
 
     async def simulate() -> Sequence[Action]:
@@ -190,8 +195,8 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 
 
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
-    """Close the entry and raise `WorkflowFailed` if a bystander is still in maintenance mode.
-    `problem`: why the rescued VM is, too."""
+    """Close the journal entry and raise `WorkflowFailed` if this rescue leaves other resources in
+    maintenance mode. `problem`: why the rescued VM stays in that mode too."""
     holds = list_remaining_holds(run)
     if not holds:
         return
@@ -205,12 +210,12 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
 
 
 def advise_recovery(vm: str) -> str:
-    """Say how to end a guard. Without a new probe, Pacemaker might start the guest twice."""
+    """Tell the operator how to take a VM safely out of the maintenance mode left by a rescue."""
     return f"fix the cause, then run `vmferry abort {vm}`"
 
 
 def list_remaining_holds(run: Run) -> list[Hold]:
-    """Return the holds of this rescue that are still in force."""
+    """Return the other resources that this rescue still keeps in maintenance mode."""
     return [
         hold for hold in list_recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)
     ]
@@ -222,7 +227,8 @@ def _is_all_fenced(cluster: Cluster) -> bool:
 
 
 def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
-    """Return whether vmferry's hold has ended. A colleague's maintenance mode does not count."""
+    """Return whether vmferry's temporary maintenance mode on a resource has ended, even if an
+    administrator has set their own since."""
     resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
     value = resource.own_maintenance if resource else None
     if value != "true":

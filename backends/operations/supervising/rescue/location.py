@@ -58,7 +58,8 @@ async def require_maintenance(backend: Backend, vm: str) -> None:
 async def locate_guest(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], *, aborts_job: bool
 ) -> None:
-    """Have Pacemaker probe where the guest of `intent` runs, because its record may be wrong.
+    """Reprobe a VM in maintenance mode until it is certain where its guest runs, since its
+    operation history may be wrong.
 
     After a failed `migrate_to`, Pacemaker considers the VM active on both nodes. After one that
     succeeded in maintenance, it considers the VM stopped if the VM was on the target before
@@ -198,8 +199,8 @@ def _report_surviving_job(run: Run, vm: str, source: str, target: Node | None, w
 
 
 def _choose_patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
-    """Return how long to wait for proof. Fencing takes its time, but a node that left the cluster
-    cleanly will not be fenced."""
+    """Return how long to wait for proof that a guest does not run on these nodes: longer if one of
+    them is yet to be fenced."""
     lost = (cluster.node(name) for name in nodes)
     is_unclean = any(node is not None and node.state is NodeState.UNCLEAN for node in lost)
     return FENCED_WITHIN_S if is_unclean else PROBED_WITHIN_S
@@ -247,7 +248,8 @@ def skip_due_stops(cluster: Cluster) -> list[Command]:
 
 
 async def finish_arrivals(run: Run) -> None:
-    """Finish the migrations whose last stop waits for a VM that is guarded or blocked."""
+    """Finish the migrations whose stop on the source waits for a VM that is blocked or in
+    maintenance mode, by reprobing the migrated VMs there."""
 
     def has_none(cluster: Cluster) -> bool:
         return not list_due_stops(cluster)

@@ -46,7 +46,8 @@ def find_objection(backend: Backend, vm: VM, mode: RescueMode) -> str | None:
 def _why_wrong_moment(
     cluster: Cluster, vm: VM, migration: Migration, mode: RescueMode
 ) -> str | None:
-    """Return why it is too early, too late or in vain to abort or guard this migration."""
+    """Return why it is too early, too late or futile to abort this migration, or to let it go on
+    under maintenance mode."""
     if migration.phase in (Phase.REQUESTED, Phase.WAITING):
         return f"the migration of {vm.id} has not started yet: abort it once it has"
     if migration.phase is not Phase.COPYING:
@@ -87,8 +88,8 @@ def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
 
 
 def choose_mode(journal: Journal, cluster: Cluster, vm: VM, mode: RescueMode) -> RescueMode:
-    """Return the mode that fits the VM's state. Aborting a guarded VM only ends the migration
-    (`CUT`), because the guard ends the maintenance mode. An abandoned VM is recovered."""
+    """Adapt a requested abort to the VM's state: `RECOVER` if it was abandoned in maintenance mode,
+    `CUT` (only abort libvirt's job) if a running operation keeps it in that mode."""
     if mode is not RescueMode.ABORT:
         return mode
     if is_left_in_maintenance(cluster, vm):

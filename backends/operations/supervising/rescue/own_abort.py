@@ -27,8 +27,8 @@ _LASTS_S = 300.0
 
 
 def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Explanation:
-    """Return the explanation of `vmferry why`, corrected by what this user's journal says about an
-    abort, a guard or a recovery of the VM."""
+    """Correct the explanation of `vmferry why` if this user's journal shows that they aborted the
+    VM's migration, or saved its guest from a restart."""
     event = found.event
     if found.outage is not None or (
         event is not None and not _is_trace_of_rescue(event, found.subject)
@@ -56,7 +56,7 @@ def _find_last_rescue(journal: Journal, cluster: Cluster, vm: str) -> RescueInte
 
 
 def _mention_rescue(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
-    """Add to the explanation of a failed migration that this guard or recovery saved the guest."""
+    """Add to the explanation of a failed migration that the operator prevented a restart."""
     event = found.event
     if event is None or not event.kind.startswith(_FAILED) or not _is_running(cluster, intent.vm):
         return found

@@ -47,8 +47,11 @@ Causes = tuple[Constraint, ...] | None
 
 
 def make_intent(cluster: Cluster, vm: VM, mode: RescueMode) -> RescueIntent:
-    """Build the intent of a rescue. The VM keeps its constraints unless it has a migration, a
-    failed migration or the record of a move."""
+    """Describe a rescue for the journal: the migration's source and target, the VM's operation
+    history, and the value of `maintenance` to restore.
+
+    The VM keeps its location constraints unless it has a running, failed or requested migration.
+    """
     migration, failed = cluster.migration(vm.id), failed_migration(vm)
     source: str | None
     if migration is not None:
@@ -93,7 +96,8 @@ def list_rescue_commands(
     earlier: Causes = None,
     shown: Causes = None,
 ) -> tuple[Command, ...]:
-    """Return the commands that will be sent, in order, to be shown to the operator."""
+    """Return a rescue's commands in order: set maintenance mode, abort the job if asked, remove the
+    move's location constraints, reprobe, and end maintenance mode. `CUT` only aborts."""
     intent = replace(make_intent(cluster, vm, mode), earlier=earlier, shown=shown)
     abort = guest_commands.abort_job(vm.domain or vm.id, intent.source or "")
     if mode is RescueMode.CUT:
@@ -131,8 +135,8 @@ class RescuePlan(Struct, frozen=True):
 async def plan_rescue(
     backend: Backend, vm: VM, mode: RescueMode, earlier: Causes = None, shown: Causes = None
 ) -> RescuePlan:
-    """Return the commands of a rescue, with those that keep bystanders running, and what they
-    cause.
+    """Plan and simulate a VM's rescue, with maintenance mode for the other resources that it would
+    disturb.
 
     Raises what `Backend.simulate` raises.
     """
@@ -171,7 +175,7 @@ async def plan_rescue(
 def _list_stopped_bystanders(
     cluster: Cluster, rescued: str, actions: Sequence[Action], diverted: Sequence[Hold]
 ) -> tuple[str, ...]:
-    """Return the other VMs whose guests a rescue with these actions and holds may stop."""
+    """Return the guests, other than the rescued one, that a rescue with these actions may stop."""
     # One that is still shutting down may have begun its start before it is held.
     restarting = (hold.resource for hold in diverted if hold.migration is None)
     racing = (name for name in restarting if require_vm(cluster, name).nodes)

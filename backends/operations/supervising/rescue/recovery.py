@@ -44,8 +44,8 @@ def blocking_migration(vm: VM) -> Operation | None:
 
 
 async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
-    """Hand the blocked VM back to Pacemaker. Returns the error for the operator, which has the
-    state of the guest, then one cause. `run`: with the entry that has moved it."""
+    """Clear a blocked VM's failed migration without restarting its guest. Return the error to show,
+    with the guest's state and one cause. `run`: the run that has moved the VM."""
     backend, run = run.backend, run.about(vm.id).allowing(())
     what = _describe_failure(vm, failed)
     why = f"`vmferry why {vm.id}` shows the cause"
@@ -108,8 +108,11 @@ def _describe_failure(vm: VM, failed: Operation) -> str:
 
 
 async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
-    """Return the command that keeps the recovered VM on its source; `None` if it stays anyway, or
-    has to follow a companion by a second migration. Raises `Refused` if no command keeps it."""
+    """Return the command that keeps a recovered VM on its source: the end of this operation's
+    standby or ban, or a location constraint. Raises `Refused` if none does.
+
+    Return `None` if the VM stays anyway, or must migrate again with a VM that it is tied to.
+    """
     backend, cluster = run.backend, run.cluster
     recovery = list_rescue_commands(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 

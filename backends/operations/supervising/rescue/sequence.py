@@ -78,9 +78,9 @@ _PROBING: WeakKeyDictionary[Backend, asyncio.Lock] = WeakKeyDictionary()
 async def finish_rescue(
     run: Run, intent: RescueIntent, on_held: Callable[[], None] = lambda: None
 ) -> None:
-    """Carry out the steps that are still to do. If the queried node stops answering, or the guest
-    ends after its probe, start again from the first step. `on_held` is called as soon as a failure
-    of the copy would stop no guest.
+    """Carry out the remaining steps of a rescue, from setting the VM's maintenance mode to ending
+    it. Start over if the queried node stops answering, or the guest ends after its probe. `on_held`
+    is called as soon as a failed migration would stop no guest.
 
     Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
     over.
@@ -105,7 +105,8 @@ async def finish_rescue(
 async def _take_steps(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], on_held: Callable[[], None]
 ) -> None:
-    """Hold the VM, let its migration end, remove its constraint, probe it, and release it."""
+    """Put the VM into maintenance mode, let its migration end, remove the move's location
+    constraint, reprobe the VM, and end maintenance mode."""
     name = intent.vm
     vm = require_vm(run.cluster, name)
     is_own_guard = not vm.maintenance or is_own_maintenance(run, name)
@@ -154,7 +155,8 @@ async def _hold_vm_and_bystanders(
 
 
 async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
-    """Abort the copy if that is due, wait for the end of the migration, and return the VM then."""
+    """Wait for the migration to end, and return the VM then. Abort it first if that was requested,
+    or its target is shutting down."""
     if intent.kind == RescueMode.ABORT or _is_target_leaving(run.cluster, intent.vm):
         await end_copy(run, vm, intent.source or "")
     run.say(Stage.FOLLOWING, "waiting until the migration has ended")
@@ -174,8 +176,10 @@ async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
 async def _probe_and_release(
     run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], ended: VM
 ) -> None:
-    """Find out where the guests run, end their holds, and report the result. `ended`: the VM at the
-    end of its migration. Raises `WorkflowFailed` and `MaintenanceEnded`."""
+    """Reprobe the VM, take it and its dependents out of maintenance mode, and report the result.
+
+    `ended`: the VM at the end of its migration. Raises `WorkflowFailed` and `MaintenanceEnded`.
+    """
     probing = _PROBING.setdefault(run.backend, asyncio.Lock())
     async with probing:
         await hold_bystanders(run, intent)

@@ -72,7 +72,8 @@ async def rescue(
     unasked: bool = False,
     shown: Causes = None,
 ) -> None:
-    """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
+    """Use temporary maintenance mode to abort a VM's migration, let it end safely (a guard), or
+    recover from its failure. The guest ends on its source or its target, without a restart.
 
     `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
     the constraints of the VM. `shown`: the constraints that the confirmed plan removes.
@@ -115,8 +116,9 @@ async def rescue(
 
 
 async def _help_other_guard(run: Run, vm: VM, intent: RescueIntent) -> None:
-    """Recover a VM that a running operation guards, by ending the job of libvirt that it waits for.
-    Raises `Refused` if there is no such job, or this is no recovery."""
+    """Recover a VM that another running operation keeps in maintenance mode, by aborting the
+    libvirt job which that operation waits for. Raises `Refused` if there is no such job, or no
+    recovery was requested."""
     if intent.kind == RescueMode.RECOVER and intent.source:
         job = await ask_job(run.backend, intent.source, vm.domain or vm.id)
         if job.kind == MIGRATION_OUT:  # It has outlasted `migrate_to`.
@@ -156,8 +158,8 @@ def _require_acceptable_plan(
 
 
 async def _abort_guarded_copy(run: Run, vm: VM, source: str) -> None:
-    """End the memory copy of a guarded VM, and wait until its guard has ended the maintenance. This
-    is a single command, so it has no journal entry; the guard has one."""
+    """Abort the migration of a VM that another operation keeps in maintenance mode, and wait until
+    that operation has ended the mode."""
     await end_copy(run, vm, source)
     run.say(Stage.FOLLOWING, f"waiting until {vm.id} is out of maintenance mode")
     now = await run.until_vm(
