@@ -27,8 +27,8 @@ class NothingReturns(Refused):
 
 
 async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
-    """Propose to move a node's former VMs back. Raises `Refused` if none can return, which is
-    `NothingReturns` only if the list is known to be complete."""
+    """Propose to move a node's former VMs back. If none can return, raises `NothingReturns`, or a
+    plain `Refused` if a fault is the cause or some former VMs may be unknown."""
     if not former.away:
         former.require_complete()
         raise NothingReturns(former.describe_none_away())
@@ -72,8 +72,8 @@ async def find_returns(context: Context, node: str, vms: Sequence[str]) -> dict[
 
 
 def _find_bans(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
-    """Return the id of each VM's ban from the node. A move by name may lift one, but in a failback
-    the operator has not named the VM."""
+    """Return the id of the unexpired ban from this node for each of these VMs that has one. A
+    failback does not lift bans."""
     bans = {}
     for vm in filter(None, map(cluster.vm, vms)):
         for each in vm.constraints:
@@ -83,7 +83,8 @@ def _find_bans(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str
 
 
 def _list_homes(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
-    """Return the node for each VM that still runs on another, and has no ban from it."""
+    """Return the targets of a failback: `node` for each of these VMs that runs elsewhere, and is
+    not banned from it."""
     bans = _find_bans(cluster, node, vms)
     known = filter(None, map(cluster.vm, vms))
     return {vm.id: node for vm in known if vm.node not in (None, node) and vm.id not in bans}

@@ -94,7 +94,7 @@ class FenceTest(Struct, frozen=True):
 
     @property
     def commands(self) -> tuple[Command, ...]:
-        """All commands, in their order."""
+        """The command that fences the node, and then those that bring it back into the cluster."""
         return (self.fence, *self.start)
 
 
@@ -180,7 +180,8 @@ def _list_warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator
 
 
 def _require_no_panic(reaction: ChangedOption | None) -> None:
-    """Raises `Refused` if a device that cuts nothing would pass the test."""
+    """Raise `Refused` with `fence-reaction=panic`: the node would reboot itself, so a fence device
+    that cuts no power would pass the test."""
     if reaction is not None and reaction.value.lower() == "panic":
         raise Refused(
             f"with {reaction.name}=panic a node reboots itself when it hears that it was fenced, "
@@ -280,8 +281,8 @@ async def _fence_and_await_boot(run: Run, node: str, command: Command, before: s
 async def _follow_fencing(
     backend: Backend, node: str, earlier: Collection[Fencing], report: ProgressCallback
 ) -> str | None:
-    """Wait for a fencing that goes on after its client has ended. Return its last status; `None` if
-    it is not in the fencer's history."""
+    """Wait for a fencing that goes on after `stonith_admin` has failed or timed out. Return its
+    last status; `None` if it is not in the fencer's history."""
     report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
     end = backend.cluster.taken_at + stretch(FENCED_WITHIN_S)
     while backend.cluster.taken_at < end:
@@ -313,14 +314,15 @@ def _close_as_disproven(
 
 
 async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:
-    """Close the entry of an interrupted test, which proves nothing and leaves nothing to do."""
+    """Close the journal entry of an interrupted fence test, and tell the operator to repeat the
+    test."""
     run.entry.close("interrupted")
     run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted: repeat it")
 
 
 async def read_last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
-    """Return, by node, when its power was last cut by a fence device, in epoch seconds; `None` if
-    that is not known. What a device said before a test disproved it does not count."""
+    """Return, by node, when it was last fenced successfully, in epoch seconds; `None` if that is
+    not known. Fencings from before a failed fence test do not count."""
     cluster = backend.cluster
     notes = journal.notes(cluster)
     disproven = _find_latest_times(
@@ -335,7 +337,8 @@ async def read_last_fencings(backend: Backend, journal: Journal) -> dict[str, fl
 
 
 async def _read_past_fencings(backend: Backend) -> list[tuple[str | None, float]]:
-    """Return the node and the time of each fencing in Pacemaker's records, if they can be read."""
+    """Return the node and the time of each fencing in the cluster's recorded history, or nothing if
+    that cannot be read."""
     if not isinstance(backend, HasHistory):
         return []
     try:

@@ -38,7 +38,7 @@ class FormerVMs(Struct, frozen=True):
         return f"no VM that belongs on {self.node} runs on another node{down}"
 
     def require_complete(self) -> None:
-        """Raise `Refused` if there may be others."""
+        """Raise `Refused` if the list of the node's former VMs may be incomplete."""
         if self.doubt:
             fix = "move them by name with `vmferry move`, or use `vmferry balance`"
             raise Refused(self.describe_doubt(), fix=fix)
@@ -47,9 +47,9 @@ class FormerVMs(Struct, frozen=True):
 async def find_former_vms(
     context: Context, node: str, seen: Iterable[str] = (), *, only_recent: bool = False
 ) -> FormerVMs:
-    """Return the VMs that had to leave the node. Ask Pacemaker's records, which all operators
-    share. The journal fills their gaps, as do the VMs that the caller has `seen` there.
-    `only_recent`: read just the last few records."""
+    """Return the VMs that had to leave the node, according to Pacemaker's saved scheduler inputs,
+    the journal, and what the caller has `seen` there. `only_recent`: read just the last few
+    inputs."""
     # Imported here, so that the board appears before the history is loaded.
     from backends.history.displaced import read_displaced
 

@@ -98,7 +98,8 @@ def abort_or_recover(vm: VM) -> RescueMode:
 
 
 def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
-    """Return why this rescue cannot be proposed for the VM now; `None` if it can."""
+    """Return why the VM's migration cannot be aborted, shielded by maintenance mode, or recovered
+    from now, as `mode` asks; `None` if it can."""
     mode = choose_mode(context.journal, context.backend.cluster, vm, mode)
     reason = find_objection(context.backend, vm, mode)
     # A second guard would save the maintenance mode of the first one as the state to restore.
@@ -108,8 +109,9 @@ def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
 
 
 async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Proposal[Rescue]:
-    """Propose an abort, a guard or a recovery. A timeout may be running, so the nodes are examined
-    only if other guests stop. Raises `Unknown` and `Refused`."""
+    """Propose to abort a migration, to shield it from its timeout by maintenance mode, or to
+    recover the VM after a failed one. A timeout may be running, so the nodes are examined only if
+    other guests stop. Raises `Unknown` and `Refused`."""
     cluster = context.backend.cluster
     vm, migration = require_vm(cluster, name), cluster.migration(name)
     if reason := why_no_rescue(context, vm, mode):
@@ -139,7 +141,7 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
 
 
 def _explain_rescue(vm: VM, mode: RescueMode, source: str | None, *, is_dead: bool) -> Remark:
-    """Say what the rescue means for the VM's own guest."""
+    """Say what the abort, temporary maintenance mode or recovery does to the VM's own guest."""
     if is_dead:
         return Remark(_DEAD.format(vm=vm.id), Level.CAUTION)
     if mode is RescueMode.RECOVER and failed_migration(vm) is None:
@@ -151,7 +153,8 @@ def _explain_rescue(vm: VM, mode: RescueMode, source: str | None, *, is_dead: bo
 def _make_briefing(
     name: str, plan: RescuePlan, meaning: Remark, endangered_vms: tuple[str, ...]
 ) -> Briefing:
-    """Return what the operator reads before confirming the rescue of this VM."""
+    """Return what the operator reads before confirming the abort, temporary maintenance mode or
+    recovery: the commands, and the effects on this and other guests."""
     on_source = tuple(command for command in plan.commands if command.node)
     stops = (
         Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
@@ -171,7 +174,8 @@ def _make_briefing(
 
 
 async def _run_rescue(proposal: Proposal[Rescue], run: Run) -> None:
-    """Carry out a confirmed rescue. Raises `Refused` if it would now endanger a further guest."""
+    """Abort the migration, shield it by maintenance mode, or recover the VM, as confirmed. Raises
+    `Refused` if it would now endanger a further guest."""
     for other in endangered(run.cluster, proposal.name):
         if other not in proposal.stakes.stopped:
             what = f"{other} has begun to migrate, and a change now could restart its guest"
@@ -186,7 +190,7 @@ async def _run_rescue(proposal: Proposal[Rescue], run: Run) -> None:
 
 
 def _describe_rescue(intent: RescueIntent) -> str:
-    """Say what an interrupted rescue was doing."""
+    """Say what this journal entry does, as in "aborting the migration of web1 to node2"."""
     doing = RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)
     if intent.kind == RescueMode.RECOVER:
         return f"{doing} on {intent.source}" if intent.source else doing
@@ -194,8 +198,8 @@ def _describe_rescue(intent: RescueIntent) -> str:
 
 
 async def _resume_rescue(run: Run, intent: RescueIntent) -> None:
-    """Finish an interrupted rescue. Only close the entry if the VM is stable and no longer held by
-    this rescue."""
+    """Finish an interrupted abort, temporary maintenance mode or recovery of a migration. If the VM
+    is stable and out of that maintenance mode, only close the journal entry."""
     vm = require_vm(run.cluster, intent.vm)
     is_held = vm.maintenance and is_own_maintenance(run, vm.id)
     if is_held or not is_stable(vm) or run.cluster.migration(vm.id):

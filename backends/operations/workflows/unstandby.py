@@ -42,8 +42,8 @@ NOTICED_WITHIN_S = 30.0
 
 
 async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
-    """Propose to end the standby. The plan has the former VMs that do not come back by themselves.
-    Raises what `require_endable` raises."""
+    """Propose to end a node's standby. The plan has the former VMs that do not come back by
+    themselves. Raises what `require_endable` raises."""
     cluster = context.backend.cluster
     require_endable(cluster, node)
     if reason := why_reserved(require_node(cluster, node)):
@@ -151,6 +151,7 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
     node = intent.node
 
     def list_commands(cluster: Cluster) -> list[Command]:
+        """Return the command that ends the node's standby, or none if that has ended."""
         known = cluster.node(node)
         return [ending_standby(known)] if known is not None and known.standby else []
 

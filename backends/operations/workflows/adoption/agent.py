@@ -30,10 +30,9 @@ _RUNNING, _NOT_INSTALLED, _NOT_RUNNING = 0, 5, 7
 async def require_agent(
     backend: Backend, context: CheckContext, intent: AdoptionIntent, hosts: Collection[str]
 ) -> tuple[str, ...]:
-    """Raise `Refused` if Pacemaker could not find the guest. Return warnings about other nodes.
-
-    Where a node does not tell, Pacemaker's own probe decides before the guest is handed over.
-    """
+    """Raise `Refused` if the resource agent is missing on the running guest's node, or on all
+    nodes. Return a warning if only other nodes lack it. A node that does not answer is left to
+    Pacemaker's probe."""
     agent = context.configuration.resources[intent.name].agent
     if not agent.startswith("ocf:"):
         return ()
@@ -60,7 +59,8 @@ def _advise_installing(agent: str, distributions: Collection[Distribution | None
 
 
 async def explain_disagreement(backend: Backend, vm: VM, guest_on: Sequence[str]) -> Refused:
-    """Say what is wrong with the probes. Ask before the resource is removed with its failures."""
+    """Return the refusal for Pacemaker's probes that have failed, or contradict libvirt on where
+    the guest runs. Call this before the resource is deleted, since its failures go with it."""
     failed = {each.node: each for each in vm.history if _has_failed(each)}
     failures = [_to_failure(vm, each) for each in failed.values()]
     if not failures:

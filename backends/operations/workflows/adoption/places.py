@@ -27,8 +27,8 @@ from backends.pacemaker.secrets import redact_xml
 
 
 def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> str:
-    """Return the node where the domain runs, or else whose definition counts. Raises `Unknown` and
-    `Refused`."""
+    """Return the node where the domain runs, or for a shut-off domain the node whose definition is
+    adopted. Raises `Unknown` and `Refused`."""
     domain, wanted = draft.domain, draft.wishes.node
     running = [node for node, there in found.items() if there.is_running]
     known = {node: there.xml for node, there in found.items() if there.xml}
@@ -50,7 +50,7 @@ def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> 
 
 
 def _explain_unknown_domain(cluster: Cluster, domain: str) -> Unknown:
-    """Return the error for a domain that no node has, with those that could be adopted."""
+    """Return the error for a domain that no node has, naming the domains that could be adopted."""
     names: list[str] = []
     for node in cluster.nodes:
         names += [each.name for each in node.unmanaged_domains]
@@ -60,7 +60,8 @@ def _explain_unknown_domain(cluster: Cluster, domain: str) -> Unknown:
 
 
 def _require_known_owners(cluster: Cluster, domain: str, running_on: Collection[str]) -> None:
-    """Raise `Refused` if a VM on the domain's node has an unknown domain, which may be this one."""
+    """Raise `Refused` if the domain may already belong to a resource: a VM on the same node whose
+    definition could not be read."""
     for vm in cluster.vms:
         if vm.domain is None and any(node in running_on for node in vm.nodes):
             raise Refused(f"{domain} may belong to {vm.id}, whose definition could not be read")
@@ -69,7 +70,8 @@ def _require_known_owners(cluster: Cluster, domain: str, running_on: Collection[
 def list_excluded(
     cluster: Cluster, configuration: CibResources, draft: Draft, found: Collection[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the nodes that get no definition, each with the reason. `found`: those with libvirt."""
+    """Yield the nodes on which the adopted VM must not run, such as offline nodes, each with the
+    reason. `found`: the nodes that have libvirt."""
     barred = [configuration.barred.get(each.id, ()) for each in draft.peers]
     for node in cluster.nodes:
         if node.kind is NodeKind.GUEST:
@@ -109,7 +111,8 @@ def _require_answers(fitting: Fitting, name: str) -> None:
 
 
 def _calls_for_ban(finding: Finding) -> bool:
-    """Return whether a finding spoils a start for good, and vmferry cannot fix it."""
+    """Return whether a doctor's finding justifies banning the VM from a node: a start there would
+    go wrong, and neither time nor a fix by vmferry changes that."""
     if not finding.hinders or finding.impact.start is Start.WORKS or finding.live_only:
         return False
     if finding.passes or finding.topic is Topic.MEMORY:
@@ -118,13 +121,15 @@ def _calls_for_ban(finding: Finding) -> bool:
 
 
 def _complete_definition(there: Presence) -> str:
-    """Return libvirt's definition with all that the running guest has, and a persistent TPM."""
+    """Return libvirt's inactive XML, updated to match the running guest, and with
+    `persistent_state` set on its TPM."""
     return keep_tpm(update_definition(there.xml, there.live_xml))
 
 
 def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Command]:
-    """Yield the updates of libvirt's own definitions. The agent's undefine goes by these, and
-    only a definition keeps the TPM of a guest that was started without `persistent_state`."""
+    """Yield a `virsh define` for each node whose libvirt definition lacks a part of the running
+    guest, or `persistent_state` on the TPM. Without that attribute, the agent's undefine would
+    delete the TPM's state."""
     for node, there in found.items():
         if (xml := _complete_definition(there)) == there.xml:
             continue
@@ -138,7 +143,8 @@ def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Co
 
 
 def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
-    """Raise `Refused` if the guest would lose something by a start from this existing file."""
+    """Raise `Refused` if the existing config file lacks a part of the running guest, or would not
+    keep its TPM's state."""
     lacks = there.list_lacks(xml, draft.path)
     if keep_tpm(xml) != xml:
         lacks.append(f"the TPM's <backend> lacks {ATTRIBUTE} in {draft.path}")
@@ -154,8 +160,9 @@ def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
 def list_files(
     context: CheckContext, draft: Draft, found: Mapping[str, Presence], home: str
 ) -> tuple[Command, ...]:
-    """Return the writes of the config file. An existing file with other content is used only if
-    it is of this domain, and the operator has named it. Raises `Refused`."""
+    """Return the commands that write the VM's config file on the nodes that lack it. An existing
+    file with other content is used only if it is of this domain, and the operator has named it.
+    Raises `Refused`."""
     path, there = draft.path, found[home]
     is_trusted = draft.wishes.definition or posixpath.dirname(path) == LIBVIRT_FOLDER
     is_same = identify(there.file) == identify(there.xml)

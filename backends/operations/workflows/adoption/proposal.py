@@ -171,7 +171,8 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
 def _begin_draft(
     cluster: Cluster, configuration: CibResources, domain: str, wishes: Wishes
 ) -> Draft:
-    """Choose the VMs to copy from, and a free name and config file. Raises `Refused`."""
+    """Choose the new resource's name and config file, and the VMs whose settings it takes over.
+    Raises `Refused`."""
     peers = [each for each in list_peers(cluster, configuration) if wishes.like in (None, each.id)]
     if wishes.like and not peers:
         raise Refused(
@@ -233,7 +234,8 @@ def _why_disturbing(cluster: Cluster, name: str, actions: Sequence[Action]) -> s
 
 
 def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
-    """Raise `Refused` unless Pacemaker can be trusted to find the guest, and leave it there."""
+    """Raise `Refused` if Pacemaker might miss or move the adopted guest: startup probes are off,
+    the cluster is in maintenance mode, or the guest's node is out of service."""
     if cluster.startup_probes is not True:
         what = "without enable-startup-probes, Pacemaker would not find a running guest"
         enable = cib_commands.set_option("enable-startup-probes", "true")
@@ -247,7 +249,8 @@ def _require_probes(cluster: Cluster, intent: AdoptionIntent) -> None:
 def _list_locations(
     cluster: Cluster, configuration: CibResources, name: str, limits: Mapping[str, str]
 ) -> Iterator[Command]:
-    """Yield bans for the nodes in `limits`, and in an opt-in cluster permissions for the others."""
+    """Yield the new VM's location constraints: bans from the nodes in `limits`, and with
+    `symmetric-cluster=false` one that allows each other node."""
     is_opt_in = truth(configuration.options.get("symmetric-cluster")) is False
     for node in cluster.nodes:
         if is_opt_in or node.name in limits:
@@ -255,7 +258,8 @@ def _list_locations(
 
 
 def _list_overrides(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> Iterator[Command]:
-    """Yield the settings that apply whatever the template, the defaults and the doctor say."""
+    """Yield the edits of the new resource that override its template and the defaults:
+    `allow-migrate=false` if it cannot migrate, its `target-role`, and the operator's timeouts."""
     own = fitting.context.configuration.resources[draft.name]
     if fitting.obstacle:
         yield resource_commands.set_meta(own.id, "allow-migrate", "false")
@@ -271,8 +275,8 @@ def _list_overrides(draft: Draft, intent: AdoptionIntent, fitting: Fitting) -> I
 async def _predict_adoption(
     backend: Backend, intent: AdoptionIntent, edits: Sequence[Command]
 ) -> tuple[Action, ...]:
-    """Return what Pacemaker would do once it has the new resource. A simulated start on its node
-    stands for the probe that finds it there. Raises `Refused`."""
+    """Simulate what Pacemaker would do once it has the new resource, apart from starting it on the
+    guest's node. Raises `Refused` if a running guest could not stay there."""
     name, home = intent.name, intent.node
     steps = [[*edits, constraint_commands.move(name, home)], [constraint_commands.clear(name)]]
     actions = await add_killed_guests(backend, await backend.simulate_states(steps))

@@ -121,8 +121,8 @@ async def propose_release(
 
 
 def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None = None) -> None:
-    """Raise `Refused` while Pacemaker or another operation works on the VM. `own`: the run that
-    releases it."""
+    """Raise `Refused` while Pacemaker or another operation works on the VM. `own`: the id of the
+    calling run, which does not count."""
     require_readable(cluster, vm.id)
     for each in cluster.records:
         if vm.id in (each.resource, each.cause) and each.run != own and not each.is_abandoned:
@@ -165,7 +165,8 @@ def _choose_node(vm: VM, found: Mapping[str, Presence], removal: Removal) -> str
 async def _choose_definition(
     backend: Backend, intent: ReleaseIntent, path: str, there: Presence
 ) -> str:
-    """Return what Pacemaker would start, with all that the running guest has got since."""
+    """Return the XML that the released domain keeps in libvirt: as a rule the resource's config
+    file, updated to match the running guest."""
     file, defined = parse_domain(there.file), parse_domain(there.xml)
     if defined is None:
         return there.file or ""
@@ -181,7 +182,8 @@ async def _choose_definition(
 async def _find_edits(
     backend: Backend, intent: ReleaseIntent, path: str, xml: str, live_xml: str
 ) -> list[Difference]:
-    """Return what somebody is known to have edited out of the file."""
+    """Return the differences between the running guest and its config file that are known to come
+    from an edit of the file."""
     guest, file = parse_domain(live_xml), parse_domain(xml)
     if guest is None or file is None or not any(each.lost for each in compare(guest, file)):
         return []
@@ -205,7 +207,8 @@ def _list_definition(
 
 
 def _list_differences(there: Presence, xml: str, path: str) -> Iterator[str]:
-    """Name what the chosen definition does not share with the guest, the file and libvirt's own."""
+    """Yield a warning for each difference between the released domain's `xml` and the running
+    guest, the config file, or libvirt's present definition."""
     others = {
         "the running guest": there.live_xml,
         path: there.file,
@@ -238,7 +241,7 @@ def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
 
 
 async def _run_release(proposal: Proposal[Release], run: Run) -> None:
-    """Define the domain in libvirt, detach the VM from Pacemaker, and delete its resource."""
+    """Define the domain in libvirt, make the VM unmanaged, and delete its resource."""
     plan, intent = proposal.plan, proposal.plan.intent
     edits = list_detachments(intent.name, plan.removal)
 
@@ -282,7 +285,8 @@ async def _require_same_definition(backend: Backend, plan: Release) -> None:
 
 
 async def _finish_release(run: Run, intent: ReleaseIntent) -> None:
-    """Delete the resource if it has been detached, and check that its guest is where it was."""
+    """Delete the resource if the release has already made it unmanaged, and check that its guest is
+    where it was."""
     name, run = intent.name, run.about(intent.name)
     if run.cluster.vm(name) is not None:
         if not (await read_removal(run.backend, name)).has_begun:

@@ -32,8 +32,9 @@ async def read_removal(backend: Backend, name: str) -> Removal:
 
 
 def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
-    """Return the first write, after which Pacemaker leaves the VM alone. If somebody ends the
-    maintenance, `is-managed` prevents a second start."""
+    """Return the CIB write that prepares a resource's deletion: it sets maintenance mode, turns
+    probes off, and removes references to it. `is-managed=false` prevents a second start if somebody
+    ends the maintenance mode."""
     unmanage = edit_marks.for_now(resource_commands.set_meta(name, "is-managed", "false"), name)
     edits = (
         resource_commands.hold(name, name),
@@ -57,7 +58,8 @@ def list_forgetting(cluster: Cluster, name: str) -> list[Command]:
 
 
 async def finish_removal(run: Run, name: str) -> None:
-    """Delete the history of a detached VM, and then its resource. Raises `VmferryError`."""
+    """Delete the operation history of a VM that Pacemaker no longer manages or probes, and then its
+    resource. Raises `VmferryError`."""
 
     async def require_left_alone() -> None:
         """Raise `Refused` if Pacemaker manages the VM again."""
@@ -65,7 +67,7 @@ async def finish_removal(run: Run, name: str) -> None:
             raise Refused(f"somebody has let Pacemaker manage {name} again")
 
     async def require_forgotten() -> None:
-        """Raise `WorkflowFailed` if Pacemaker still has a history of the VM."""
+        """Raise `WorkflowFailed` if Pacemaker still has an operation history of the VM."""
         if not _is_forgotten(name, run.cluster):
             raise WorkflowFailed(f"Pacemaker has not forgotten {name}, and would stop its guest")
 
@@ -93,6 +95,7 @@ async def finish_removal(run: Run, name: str) -> None:
 
 
 def _is_forgotten(name: str, cluster: Cluster) -> bool:
-    """Return whether Pacemaker sees the VM nowhere, and no present node has a history of it."""
+    """Return whether Pacemaker sees the VM as active nowhere, and no online node has an operation
+    history of it."""
     vm = cluster.vm(name)
     return vm is None or not (vm.nodes or list_forgetting(cluster, name))

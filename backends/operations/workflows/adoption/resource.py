@@ -63,8 +63,8 @@ class Draft(Struct, frozen=True):
 
 
 def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishes: Wishes) -> Draft:
-    """Name the resource and its config file the way the other VMs are named. Raises `Refused` for
-    what VirtualDomain, which quotes nothing, or Pacemaker cannot use."""
+    """Name the resource and its config file the way the other VMs are named. Raises `Refused` for a
+    name or path that Pacemaker or VirtualDomain cannot handle."""
     if not is_usable_name(domain):
         raise Refused(
             f"VirtualDomain cannot handle a domain with the name {domain!r}",
@@ -91,16 +91,17 @@ def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishe
 
 
 def _to_id(name: str) -> str:
-    """Turn a name into a resource id. Drop accents and replace punctuation. Other letters stay, so
-    the operator has to choose."""
+    """Turn a domain's name into a resource id: drop accents, replace punctuation, and put `vm-`
+    before a leading digit. Other non-ASCII letters stay, and leave the id invalid."""
     letters = unicodedata.normalize("NFKD", name.replace("ß", "ss"))
     plain = "".join(each for each in letters if not unicodedata.combining(each))
     return re.sub(r"^(?=\d)", "vm-", re.sub(r"[^\w.-]", "-", plain))
 
 
 def _follow_naming_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str | None:
-    """Return the name that the pattern of most examples gives this domain, if there is one.
-    `examples`: texts with their domains. `vm_web` and `web` make `vm_db` of `db`."""
+    """Derive a resource id or path for this domain from the pattern that most other VMs share, if
+    any. `examples`: their ids or paths, each with its domain. With `vm_web` for `web`, `db` gets
+    `vm_db`."""
     splits = (
         re.split(rf"(?<![^\W_]){re.escape(own)}(?![^\W_])", text) for text, own in examples if own
     )
@@ -161,7 +162,8 @@ def create(primitive: etree._Element) -> Command:
 
 
 def fold(cib: bytes, name: str, edits: Sequence[Command]) -> etree._Element:
-    """Return the primitive that these edits create. Raises `Refused` if one of its ids is taken."""
+    """Apply the edits to a copy of the CIB, and return the resulting `<primitive>` of this name.
+    Raises `Refused` if one of its ids is taken."""
     root = parse(edited(cib, edits), "cibadmin")
     own = next(each for each in primitives(root) if each.get("id") == name)
     old = {each.get("id") for each in read_shared(cib).root.iterfind("configuration//*[@id]")}
@@ -197,7 +199,8 @@ def _choose_agent_or_template(root: etree._Element, draft: Draft) -> dict[str, s
 
 
 def _choose_options(peers: Sequence[Resource], name: str, wishes: Wishes) -> dict[str, str]:
-    """Return the timeout, interval and `on-fail` of one operation, as wished or else as usual."""
+    """Return the timeout, interval and `on-fail` of one operation of the new resource: the
+    operator's choice, or else what the other VMs use."""
     theirs = [each.operations.get(name, {}) for each in peers]
     options = {"timeout": wishes.timeouts.get(name) or usual_timeout(peers, name)}
     if name == "monitor":
@@ -246,7 +249,8 @@ def list_needs(
 def _link_to_named(
     configuration: CibResources, own: Resource, names: Sequence[str]
 ) -> Iterator[Command]:
-    """Yield an order and a colocation for each resource, clone or group. Raises `Unknown`."""
+    """Yield the constraints that order the new VM after each named resource, and colocate it with
+    that. Raises `Unknown`."""
     by_name = {}
     for resource in configuration.resources.values():
         by_name[resource.id] = resource

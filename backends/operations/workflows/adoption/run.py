@@ -66,7 +66,8 @@ class Adoption(Struct, frozen=True):
 
 
 async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
-    """Write the definitions, create the resource in maintenance mode, and hand the guest over."""
+    """Write the definitions, create the resource in maintenance mode, and let Pacemaker manage it
+    once the probes agree with libvirt."""
     plan, intent = proposal.plan, proposal.plan.intent
 
     async def require_as_planned() -> None:
@@ -112,7 +113,8 @@ async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]
 
 
 async def _require_unchanged(run: Run, plan: Adoption) -> None:
-    """Raise `Refused` if the plan would overwrite a later edit, or miss a device added since."""
+    """Raise `Refused` if the domain's definition was edited, or its guest got a new device, since
+    the adoption was planned."""
     domain = plan.intent.domain
     nodes = [node for node, there in plan.found.items() if there.xml]
     for node, now in (await survey(run.backend, nodes, domain, plan.path)).items():
@@ -122,7 +124,8 @@ async def _require_unchanged(run: Run, plan: Adoption) -> None:
 
 
 def _is_held(run: Run, intent: AdoptionIntent) -> bool:
-    """Return whether the new resource exists, and this operation still holds it in maintenance."""
+    """Return whether the new resource exists, and still has this adoption's temporary maintenance
+    mode."""
     return any(each.resource == intent.name for each in run.records)
 
 
@@ -134,7 +137,8 @@ def _list_autostart(intent: AdoptionIntent, *, on: bool) -> list[Command]:
 
 
 async def _finish_adoption(run: Run, intent: AdoptionIntent) -> None:
-    """Hand the guest over to Pacemaker or else remove its resource again, and close the entry."""
+    """Let Pacemaker manage the new resource, or delete the resource if that fails. Close the
+    journal entry, and report."""
     name, run = intent.name, run.about(intent.name)
     if _is_held(run, intent):
         try:
@@ -209,7 +213,8 @@ async def _revert_adoption(run: Run, intent: AdoptionIntent, why: str) -> None:
 
 
 async def _close_unadopted(run: Run, intent: AdoptionIntent) -> None:
-    """Restore the autostart, and close the entry. If that fails, it stays for the next start."""
+    """Turn libvirt's autostart back on after a failed adoption, and close the journal entry. Raises
+    `WorkflowFailed`, and leaves the entry open, if a node's command fails."""
     turning_off = _list_autostart(intent, on=False)
     turning_on = _list_autostart(intent, on=True)
     for off, on in zip(turning_off, turning_on, strict=True):

@@ -19,7 +19,8 @@ from backends.operations.workflows.fixes.shortcomings import Fitting
 
 
 def require_no_resumption(report: Report, intent: AdoptionIntent) -> None:
-    """Raise `Refused` if libvirt could bring the guest back without Pacemaker."""
+    """Raise `Refused` if libvirt could resume the guest without Pacemaker, as from a managed
+    save."""
     for each in report.affecting(intent.name):
         if each.code is Code.RESUMPTION and each.state is not State.UNKNOWN:
             fix = f"run `{each.fixes[0].lines[0]}` on {each.node}"
@@ -29,7 +30,8 @@ def require_no_resumption(report: Report, intent: AdoptionIntent) -> None:
 
 
 def has_doubts(report: Report, name: str) -> bool:
-    """Return whether it is not known if the guest keeps its state, and runs only once."""
+    """Return whether the doctor could not check if the guest would lose state, or if libvirt could
+    resume it without Pacemaker."""
     return any(
         each.state is State.UNKNOWN and (each.impact.lost or each.code is Code.RESUMPTION)
         for each in report.affecting(name)
@@ -37,12 +39,14 @@ def has_doubts(report: Report, name: str) -> bool:
 
 
 def find_risks(report: Report, name: str) -> list[Finding]:
-    """Return the findings by which a later start of the guest would lack some of its state."""
+    """Return the doctor's findings by which the guest would lose state, such as its TPM, at a later
+    start."""
     return [each for each in report.affecting(name) if each.impact.start is Start.LOSES_STATE]
 
 
 def list_losses(name: str, risks: Sequence[Finding]) -> Iterator[GuestLoss]:
-    """Yield the losses to confirm. The adoption itself loses nothing."""
+    """Yield the state, such as a TPM, that the adopted guest would lose at a later stop or
+    failover, for the operator to confirm."""
     for each in risks:
         lost, when = each.impact.lost, "a failover" if each.paths else "a later stop"
         seen = each.seen.removeprefix(f"{lost}: ")
@@ -53,7 +57,8 @@ def list_losses(name: str, risks: Sequence[Finding]) -> Iterator[GuestLoss]:
 def describe_remedy(
     fitting: Fitting, risks: Sequence[Finding], intent: AdoptionIntent, there: Presence
 ) -> Iterator[Remark]:
-    """Yield the steps after which the guest can be adopted without these risks."""
+    """Yield numbered instructions for what the operator can do before the adoption, so that the
+    guest loses no state later."""
     if not risks:
         return
     domain = intent.domain
@@ -75,7 +80,8 @@ def describe_remedy(
 
 
 def _prepare_stop(domain: str, there: Presence) -> Iterator[str]:
-    """Yield what keeps the advised shutdown from losing the domain, or its hot-plugged devices."""
+    """Yield instructions for the operator to follow before `virsh shutdown`, so that a transient
+    domain or its hot-plugged devices are not lost."""
     if not there.is_defined:
         yield f"virsh dumpxml --inactive --security-info {domain} | virsh define /dev/stdin"
     for lack in there.list_lacks(there.xml, "its definition"):

@@ -42,14 +42,16 @@ class Presence(Struct, frozen=True):
     """What the running guest uses; empty if it does not run here."""
 
     def list_lacks(self, xml: str, where: str) -> list[str]:
-        """Describe what the running guest has, and a definition lacks. `where` names that."""
+        """Describe what the running guest has, and the definition `xml` lacks. `where`: what the
+        texts call that definition."""
         guest, definition = parse_domain(self.live_xml), parse_domain(xml)
         differences = compare(guest, definition) if guest and definition else ()
         return [each.describe(where) for each in differences if each.lost]
 
 
 def list_present(cluster: Cluster) -> list[str]:
-    """Return the nodes that can be asked. Raises `Refused` while the cluster's members change."""
+    """Return the names of the nodes that are up, without guest nodes. Raises `Refused` while a node
+    is unclean or pending."""
     for node in cluster.nodes:
         if node.state in (NodeState.UNCLEAN, NodeState.PENDING):
             raise Refused(f"{node.name} is {node.state}", fix="wait until that is over")

@@ -25,7 +25,8 @@ class Utilization(Struct, frozen=True):
 
 
 def derive_utilization(cluster: Cluster, peers: Sequence[Resource], guest: Domain) -> Utilization:
-    """Return a value or a warning for each attribute that most of the other VMs have."""
+    """Derive the new VM's value for each utilization attribute that most other VMs have, with a
+    warning where that is a guess or impossible."""
     values, warnings = {}, []
     for name in dict.fromkeys(name for each in peers for name in each.utilization):
         examples = []
@@ -48,8 +49,8 @@ def derive_utilization(cluster: Cluster, peers: Sequence[Resource], guest: Domai
 def _derive_value(
     name: str, examples: Sequence[tuple[int, VM | None]], guest: Domain
 ) -> tuple[int | None, bool]:
-    """Return the guest's value of one attribute, and whether it follows from a rule that the
-    examples show. `examples`: the values of other VMs."""
+    """Scale one utilization attribute from the other VMs' values (`examples`) to this guest's CPUs
+    or memory. Return the value, and whether it is certain."""
     cpus, memory = guest.current_vcpus, guest.memory_bytes or 0
     # What the guest would get if it were counted like each example, per CPU and per byte.
     by_cpus, by_memory = [], []
@@ -80,8 +81,8 @@ def _derive_value(
 def _derive_without_unit(
     constant: int | None, by_cpus: Sequence[Fraction], by_memory: Sequence[Fraction]
 ) -> tuple[int | None, bool]:
-    """Return the value of an attribute whose name does not say what it counts, and whether that
-    is certain. `constant`: the value that all other VMs have, if they agree."""
+    """Return the value of a utilization attribute whose name suggests neither CPUs nor memory, and
+    whether the value is certain. `constant`: the value that all other VMs have, if they agree."""
     if constant is not None:
         # Only guests of different sizes show that it does not depend on the size.
         return constant, len(set(by_cpus)) > 1 and len(set(by_memory)) > 1

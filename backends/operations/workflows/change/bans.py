@@ -24,7 +24,8 @@ _UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
 
 
 def plan_constraint(request: Request) -> Change | str:
-    """Plan a ban or a preference, by default for the node where the VM runs."""
+    """Plan a `cli-ban` or `cli-prefer` location constraint, by default for the node where the VM
+    runs, or return why not."""
     vm = request.vm
     if (node := request.node or vm.node) is None:
         return f"{vm.id} is not running: name the node"
@@ -71,8 +72,8 @@ def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Ch
 
 
 def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
-    """Plan that a VM runs on a node whenever it can. This replaces its preference, and its ban
-    there."""
+    """Plan a `cli-prefer` constraint for the VM and node. It replaces the VM's earlier
+    `cli-prefer`, and its ban from that node."""
     old = (
         *_find_constraints(vm, ConstraintKind.PREFER),
         *_find_constraints(vm, ConstraintKind.BAN, node),
@@ -101,7 +102,8 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None
 
 
 def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, ...]:
-    """Return the steps that undo a preference. A new lifetime or a replaced rule has none."""
+    """Return the steps that remove a new `cli-prefer` constraint, and restore the constraints that
+    it `replaced`. There are none if it only changed a lifetime, or replaced a rule."""
     others = [_step_to_set(each) for each in replaced if each.id != new.id]
     earlier = next((each for each in replaced if each.id == new.id), None)
     if earlier is None:
@@ -112,14 +114,16 @@ def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step,
 
 
 def _is_preferred_as_asked(request: Request, node: str) -> bool:
-    """Return whether the VM already prefers the node for that long, and is not banned there."""
+    """Return whether the VM already prefers the node for the requested lifetime, and is not banned
+    there."""
     bans = _find_constraints(request.vm, ConstraintKind.BAN, node)
     is_banned = any(is_in_force(request.cluster, each) for each in bans)
     return not is_banned and lasts_as_asked(request, ConstraintKind.PREFER, node)
 
 
 def plan_lift(request: Request) -> Change | str:
-    """Remove the ban or the preference for a node; without a node, the only one."""
+    """Plan to remove the VM's ban or preference for a node, or return why not. The node may be
+    omitted if there is only one such constraint."""
     cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
     is_ban = kind is ChangeKind.LIFT_BAN
     found = _find_constraints(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
@@ -136,7 +140,8 @@ def plan_lift(request: Request) -> Change | str:
 
 
 def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
-    """Set a constraint again as it was; `None` if it has expired, or if another has its id."""
+    """Plan to restore a removed ban or preference; `None` if it has expired, or if another
+    constraint has its id."""
     vm, end = cluster.vm(removed.vm), _parse_expiry(removed)
     if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
@@ -149,7 +154,8 @@ def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
 
 
 def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
-    """Return whether the VM has such a constraint, for about as long as the request asks."""
+    """Return whether the VM already has this ban or preference for the node, with about the
+    requested lifetime."""
     for each in _find_constraints(request.vm, kind, node):
         if each.expires is None:
             return request.lifetime_s is None
@@ -163,7 +169,8 @@ def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
 def _find_constraints(
     vm: VM, kind: ConstraintKind, node: str | None = None
 ) -> tuple[Constraint, ...]:
-    """Return the VM's constraints of this kind, for this node or else for any."""
+    """Return the VM's bans or preferences, as `kind` says, for this node or without one for all
+    nodes."""
     return tuple(c for c in vm.constraints if c.kind is kind and node in (None, c.node))
 
 
@@ -203,8 +210,8 @@ def _parse_expiry(constraint: Constraint) -> float | None:
 
 
 def _format_expiry(moment: float) -> str:
-    """Format a time for a rule. It is rounded up to a minute, so that a plan that is made again has
-    the same command."""
+    """Format the end of a constraint's lifetime for its date rule. It is rounded up to a minute, so
+    that a plan that is made again has the same command."""
     return f"{datetime.fromtimestamp(math.ceil(moment / 60) * 60, UTC):%Y-%m-%d %H:%M:%SZ}"
 
 

@@ -108,7 +108,8 @@ async def _add_sizes(draft: AnyProposal) -> AnyProposal:
 
 
 def _can_share_writes(cluster: Cluster, change: Change) -> bool:
-    """Return whether the change only sets meta attributes of a VM that no operation holds."""
+    """Return whether the change can share a CIB write with others: it only sets meta attributes of
+    a VM on which no operation has temporary settings."""
     return (
         cluster.vm(change.vm) is not None
         and all(each.meaning.verb is Verb.SET_META for each in change.commands)
@@ -117,7 +118,8 @@ def _can_share_writes(cluster: Cluster, change: Change) -> bool:
 
 
 def _list_warnings(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
-    """Return one warning for all VMs, and those of the changes that it does not cover."""
+    """Return the warnings of a batch: a common one that names its VMs, and one for each change that
+    needs its own wording."""
     spec = SPECS[changes[0].kind]
     vms = [each.vm for each in changes if cluster.vm(each.vm)]
     texts = [spec.warning_for_several.format(some_of(vms))] if vms else []
@@ -132,7 +134,8 @@ def _list_warnings(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
 async def _draft_batch(
     context: Context, wanted: Sequence[Change], reasons: Mapping[str, str]
 ) -> Proposal[tuple[Change, ...]]:
-    """Draft one write for each step. Pacemaker then orders the VMs by their constraints."""
+    """Draft the proposal that changes several VMs together, with one CIB write for each step.
+    Pacemaker then orders the VMs by their constraints."""
     backend, cluster, spec = context.backend, context.backend.cluster, SPECS[wanted[0].kind]
     changes, actions, skipped = await _choose_effective(context, wanted, reasons)
     commands = _list_writes(changes)

@@ -19,7 +19,8 @@ from backends.operations.workflows.change.request import Request
 
 
 def plan_cleanup(request: Request) -> Change | str:
-    """Plan the cleanup of a VM or another resource, or return why it is not possible now."""
+    """Plan to clean up the failures of a VM or another resource, or return why that is not possible
+    now."""
     cluster, name = request.cluster, request.name
     nodes = list(dict.fromkeys(each.node for each in cluster.failures if each.resource == name))
     if not nodes:
@@ -36,8 +37,9 @@ def plan_cleanup(request: Request) -> Change | str:
 
 
 def _list_former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:
-    """Return the other nodes whose history has to go with that on these. A `migrate_to` without its
-    `migrate_from` looks like a migration that never arrived, and restarts the guest (2.1.5)."""
+    """Return the sources of the VM's past migrations, whose operation history must be cleared
+    together with that on `nodes`. A `migrate_to` without its `migrate_from` looks like a migration
+    that never arrived, and restarts the guest (2.1.5)."""
     departures = [op for op in vm.history if op.task == "migrate_to"]
     if not any(op.target in nodes for op in departures):
         return []

@@ -43,7 +43,8 @@ def plan_change(
 
 
 def _call_planner(planner: Planner, request: Request) -> Change | str:
-    """Return the change or why there is none, as `AlreadySo` if there is nothing to do."""
+    """Call the planner, and return its change or its reason for none. The reason is an `AlreadySo`
+    if the cluster already has the requested state."""
     change = planner(request)
     if isinstance(change, str) and is_already_so(request):
         return AlreadySo.of(request, change)

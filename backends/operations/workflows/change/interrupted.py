@@ -46,8 +46,9 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
 
 
 async def finish_batch(run: Run, intent: BatchIntent) -> None:
-    """Start the VMs that an interrupted restart has left stopped. The first write is never
-    repeated, because somebody may have undone it since."""
+    """Finish an interrupted change of several VMs: start those that a restart has left stopped, or
+    else only clean up and report. The first write is never repeated, because somebody may have
+    undone it since."""
     stopped = list_halfway(run)
     halfway = [each for each in intent.changes if len(each.steps) > 1 and each.vm in stopped]
     if halfway:
@@ -68,7 +69,8 @@ async def finish_batch(run: Run, intent: BatchIntent) -> None:
 
 
 def _has_sent_temporary_setting(run: Run, intent: ChangeIntent) -> bool:
-    """Return whether the journal shows a write that has left a record in the CIB."""
+    """Return whether the journal shows that this change has sent a temporary CIB setting, such as a
+    restart's `target-role=Stopped`."""
     for step in intent.steps:
         command = step.command
         if command.edit is None or command.edit.lasts:
@@ -79,7 +81,8 @@ def _has_sent_temporary_setting(run: Run, intent: ChangeIntent) -> bool:
 
 
 def _list_sent_steps(run: Run, intent: ChangeIntent) -> list[int]:
-    """Return the numbers of the steps that must not be sent again."""
+    """Return the numbers of the steps that the interrupted run has sent. If the last is a CIB edit,
+    it is left out, so that it is sent again."""
     sent = run.entry.sent
     numbers = [number for number, step in enumerate(intent.steps) if step.command.meaning in sent]
     if numbers and intent.steps[numbers[-1]].command.edit:

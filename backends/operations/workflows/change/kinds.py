@@ -260,7 +260,8 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
 
 
 def warning_of(cluster: Cluster, change: Change) -> str:
-    """Return what the operator must know of this change before anything else; it may be empty."""
+    """Return the warning at the top of this change's plan, such as that the guest is rebooted; it
+    may be empty."""
     name, resource = change.name, cluster.resource(change.vm)
     if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
         what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"

@@ -43,14 +43,15 @@ def confirm_fencing(request: Request) -> Change | str:
 def _plan_switch(
     request: Request, node: str, step: Step, undo: Step, *, is_on: bool
 ) -> Change | str:
-    """Return the change with this step, or say that maintenance mode is already as it asks."""
+    """Return the change that turns the maintenance mode of a node or the cluster on or off, or say
+    that it already is."""
     if is_on == (step.until == Outcome.IN_MAINTENANCE):
         return f"{node or 'the cluster'} is {'already' if is_on else 'not'} in maintenance mode"
     return Change(request.kind, (step,), (undo,), node=node)
 
 
 def _why_no_host(node: Node) -> str | None:
-    """Return the refusal for a guest node, and `None` for any other."""
+    """Return the refusal if this is a Pacemaker guest node, and `None` for any other node."""
     if node.kind is NodeKind.GUEST:
         owner = "bundle" if node.is_container else "VM"
         return f"{node.name} is a guest node: put its {owner} into maintenance mode instead"

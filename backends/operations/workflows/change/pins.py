@@ -34,7 +34,9 @@ Pin = tuple[str, str]
 async def plan_pins(
     backend: Backend, restart: Sequence[Command], actions: tuple[Action, ...]
 ) -> tuple[tuple[str, ...], tuple[Action, ...]]:
-    """Return the VMs to pin, and what Pacemaker does then. `actions`: what it does without pins."""
+    """Choose the VMs that a temporary location constraint keeps on their nodes during a restart.
+    Return them, and Pacemaker's predicted actions. `actions`: the prediction without such
+    constraints."""
     cluster = backend.cluster
     stopped = stopped_guests(cluster, actions)
     vms = list_pinnable(cluster, stopped)
@@ -55,7 +57,8 @@ async def plan_pins(
 def pin_restart(
     cluster: Cluster, restart: Sequence[Command], pinned: Sequence[str]
 ) -> tuple[Command, ...]:
-    """Return the commands of a restart, which has a start for each stop, with these pins."""
+    """Return a restart's commands with temporary location constraints that keep the `pinned` VMs on
+    their nodes: set with the stops, and removed after the starts."""
     half = len(restart) // 2
     stops, starts = restart[:half], restart[half:]
     return (*pin_stops(cluster, stops, pinned), *starts, *_unpin(sorted(pinned)))
@@ -64,7 +67,8 @@ def pin_restart(
 def pin_stops(
     cluster: Cluster, stops: Sequence[Command], pinned: Sequence[str]
 ) -> tuple[Command, ...]:
-    """Return the stops as one write with the pins, each for the node where its VM runs now."""
+    """Return the stop commands in one CIB write with a location constraint for each `pinned` VM, so
+    that it starts again on its present node."""
     pins = [_make_pin(vm) for vm in list_pinnable(cluster, pinned)]
     return edit_marks.together("stop", (*stops, *pins)) if pins else tuple(stops)
 
@@ -79,13 +83,15 @@ def list_halfway(run: Run) -> set[str]:
 
 
 async def remove_pins(run: Run) -> None:
-    """Remove the pins of a restart once its guests have started. Raises `WorkflowFailed`."""
+    """Remove the location constraints that kept VMs on their nodes during a restart, once they have
+    started. Raises `WorkflowFailed`."""
     await _remove_when_settled(run, _list_sent(run))
 
 
 @asynccontextmanager
 async def removing_pins_on_failure(run: Run) -> AsyncIterator[None]:
-    """Remove the pins of a restart that gives up. One that can still be resumed keeps them."""
+    """Remove a restart's temporary location constraints if the enclosed block fails for good. A
+    restart that can still be resumed keeps them."""
     try:
         yield
     except WorkflowFailed:
@@ -96,7 +102,8 @@ async def removing_pins_on_failure(run: Run) -> AsyncIterator[None]:
 
 
 async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
-    """Remove these pins once their VMs are at rest. Raises `WorkflowFailed` if one has to stay."""
+    """Wait until Pacemaker has finished with the restarted VMs, and remove their temporary location
+    constraints. Raises `WorkflowFailed` if one has to stay."""
     if not (names := _list_pinned(run.cluster, pins)):
         return
     await wait_until_settled(run.backend, names)
@@ -115,7 +122,8 @@ async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
 
 
 async def _try_removal(run: Run, pins: Sequence[Pin]) -> str | None:
-    """Remove these pins in one write, or return why that failed."""
+    """Remove these temporary location constraints of a restart in one CIB write, or return why that
+    failed."""
     try:
         # The consent was for one restart, and does not cover a second.
         await run.allowing(()).change(lambda now: _unpin(_list_pinned(now, pins)), Stage.CLEARING)
@@ -125,12 +133,14 @@ async def _try_removal(run: Run, pins: Sequence[Pin]) -> str | None:
 
 
 def _list_pinned(cluster: Cluster, pins: Sequence[Pin]) -> list[str]:
-    """Return the VMs that still have their pins."""
+    """Return those of these VMs that still have the restart's location constraint for their
+    node."""
     return [name for name, node in pins if has_pin(cluster.vm(name), node)]
 
 
 def _list_sent(run: Run) -> list[Pin]:
-    """Return the pins that the journal has noted."""
+    """Return the VM and node of each temporary location constraint that this restart has sent,
+    according to the journal."""
     intent = run.entry.intent
     kind = intent.changes[0].kind if isinstance(intent, BatchIntent) else intent.kind
     if kind != ChangeKind.RESTART:
@@ -140,30 +150,33 @@ def _list_sent(run: Run) -> list[Pin]:
 
 
 def list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
-    """Return those of these VMs that run and have no preference, which a pin would replace."""
+    """Return those of these VMs that can get a temporary `cli-prefer` constraint: they run, and
+    have none that it would overwrite."""
     vms = filter(None, map(cluster.vm, names))
     return [vm for vm in vms if vm.node is not None and _find_preference(vm) is None]
 
 
 def _find_preference(vm: VM) -> Constraint | None:
-    """Return the VM's preference for a node, if it has one."""
+    """Return the VM's `cli-prefer` location constraint, if it has one."""
     return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
 
 
 def has_pin(vm: VM | None, node: str) -> bool:
-    """Return whether the pin is still there. A colleague's move replaces it."""
+    """Return whether the VM has a `cli-prefer` constraint for this node that does not expire."""
     preference = _find_preference(vm) if vm else None
     return preference is not None and preference.node == node and preference.expires is None
 
 
 def _stays(vm: VM, actions: Sequence[Action]) -> bool:
-    """Return whether the VM starts on its node, and remains there without its pin."""
+    """Return whether the predicted actions start the VM on its present node, and take it to no
+    other."""
     own = (each for each in actions if each.resource == vm.id and not each.is_blocked)
     return {each.target for each in own if each.target} == {vm.node}
 
 
 async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
-    """Return whether this login may write constraints and records. If not, it gets no pins."""
+    """Return whether this login is known to have permission to set location constraints and meta
+    attributes for these VMs."""
     like_records = [resource_commands.set_maintenance(vm.id) for vm in vms]
     try:
         doubt = await backend.require_permission([*map(_make_pin, vms), *like_records])
@@ -173,13 +186,13 @@ async def may_pin(backend: Backend, vms: Sequence[VM]) -> bool:
 
 
 def _make_pin(vm: VM) -> Command:
-    """Return the temporary edit that keeps a VM on its present node."""
+    """Return the edit that adds a temporary `cli-prefer` constraint for the VM's present node."""
     constraint = Constraint(f"cli-prefer-{vm.id}", vm.id, vm.node, ConstraintKind.PREFER)
     command = constraint_commands.add_constraint(constraint)
     return edit_marks.for_now(replace(command, purpose=f"keep {vm.id} on {vm.node}"))
 
 
 def _unpin(names: Iterable[str]) -> tuple[Command, ...]:
-    """Return the removal of these VMs' pins, as one write."""
+    """Return one CIB write that deletes the `cli-prefer` constraints of these VMs."""
     removals = (constraint_commands.delete_constraint(f"cli-prefer-{name}") for name in names)
     return edit_marks.together("unpin", removals)

@@ -42,8 +42,8 @@ class PredictedChange(Struct, frozen=True):
 
 
 async def predict_change(backend: Backend, change: Change) -> PredictedChange:
-    """Ask the scheduler what it would do in every state of the change, without what it would do
-    anyway. Raises what `Backend.simulate` raises."""
+    """Simulate each step of the change, and return Pacemaker's additional actions, the guests that
+    stop, and any objection. Raises what `Backend.simulate` raises."""
     (change, actions), pending = await asyncio.gather(
         _protect_bystanders(backend, change), backend.simulate(())
     )
@@ -69,7 +69,8 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
 async def _protect_bystanders(
     backend: Backend, change: Change
 ) -> tuple[Change, tuple[Action, ...]]:
-    """Return the change with the holds that its probes need, and its predicted actions."""
+    """Return the change and its predicted actions. A cleanup or refresh gets temporary maintenance
+    mode for the other resources that its probes would disturb, or else for the whole cluster."""
     if any(step.until == Outcome.PROBED for step in change.steps):
         bystanders = await find_bystanders(
             backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
@@ -81,8 +82,9 @@ async def _protect_bystanders(
 
 
 async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
-    """Return a planned change with the further holds that its probes need by now, as after a new
-    order. Raises what `Backend.simulate` raises."""
+    """Add temporary maintenance mode to a planned cleanup or refresh for any further resource that
+    its probes would now disturb, as after a new order constraint. Raises what `Backend.simulate`
+    raises."""
     if not any(step.until == Outcome.PROBED for step in change.steps):
         return change
     bystanders = await find_bystanders(
@@ -93,15 +95,16 @@ async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
 
 
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
-    """Return the change with these holds around its steps. They end last: if the probe finds the
-    resource stopped, it is started beside them."""
+    """Return the change with steps that put these other resources into maintenance mode first, and
+    take them out last."""
     begin = (Step(h.begin(change.vm), Outcome.IN_MAINTENANCE, bystander=h.resource) for h in holds)
     end = (Step(hold.end, Outcome.OUT_OF_MAINTENANCE, bystander=hold.resource) for hold in holds)
     return replace(change, steps=(*begin, *change.steps, *end))
 
 
 def _in_cluster_maintenance(change: Change) -> Change:
-    """Return the change with its probes in the cluster's maintenance mode, in place of holds."""
+    """Return the change with only its probes, enclosed in the cluster's `maintenance-mode` instead
+    of that of single resources."""
     begin = replace(BEGIN_CLUSTER_MAINTENANCE, bystander="")
     end = replace(END_CLUSTER_MAINTENANCE, bystander="")
     probes = (step for step in change.steps if step.until == Outcome.PROBED)
@@ -129,7 +132,8 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
 
 
 def _why_no_start(change: Change, own: Sequence[Action]) -> str | None:
-    """Return an objection, unless the resource's own actions include a start that can be made."""
+    """Return an objection unless Pacemaker's predicted actions on the resource (`own`) include a
+    start or promotion that is not blocked."""
     starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
     if any(not action.is_blocked for action in starts):
         return None
@@ -139,7 +143,8 @@ def _why_no_start(change: Change, own: Sequence[Action]) -> str | None:
 
 
 def _why_no_move(vm: VM, node: str, own: Sequence[Action]) -> str | None:
-    """Return an objection if the VM runs elsewhere, and its actions do not bring it to the node."""
+    """Return an objection if Pacemaker's predicted actions would not bring a running VM to its
+    newly preferred node."""
     if vm.node in (None, node):
         return None
     if any(action.target == node and not action.is_blocked for action in own):
@@ -156,8 +161,8 @@ def _cuts_stop_short(cluster: Cluster, change: Change) -> bool:
 
 
 def _why_too_short(change: Change, migrating: Sequence[VM]) -> str | None:
-    """Object to a constraint that may expire during the migration, which would restart the
-    guest."""
+    """Return an objection if the ban or preference may expire during the migration that it causes,
+    which would restart the guest."""
     needed_s = sum(
         (vm.migrate_to_timeout_s or 0) + (vm.migrate_from_timeout_s or 0) for vm in migrating
     )

@@ -15,9 +15,9 @@ from backends.model.resources import Resource, ResourceKind
 def is_reached(
     cluster: Cluster, outcome: str, vm: str, node: str, before: Collection[Call] = ()
 ) -> bool:
-    """Return whether the state proves this `Outcome` for the VM; without a VM for the node, and
-    without either for the cluster. One that this version does not know is never proven. `before`:
-    the VM's operation history when the change began."""
+    """Return whether the VM or resource is in the state that `outcome` names, such as stopped.
+    Without `vm`, check the node, and without either, the cluster. An unknown outcome is never
+    reached. `before`: the VM's operation history when the change began."""
     if outcome == Outcome.PROBED:
         return _is_probed(cluster, vm, node, before)
     if outcome in _AT_A_NODE:
@@ -40,7 +40,8 @@ def is_reached(
 
 
 def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> Iterator[str]:
-    """Yield the state of the VM, if something has undone the change since its proof."""
+    """Yield a description of the VM if it is no longer in the state that the finished change gave
+    it."""
     last = change.steps[-1]
     vm = cluster.vm(change.vm)
     if vm is None or last.bystander is not None:
@@ -54,7 +55,8 @@ def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> I
 
 
 def _is_reached_by_resource(cluster: Cluster, outcome: str, resource: Resource) -> bool:
-    """Return whether the state proves this `Outcome` for a resource that runs no VM."""
+    """Return whether a resource other than a VM is in the state that `outcome` names, such as
+    stopped."""
     if outcome not in (Outcome.RUNNING, Outcome.STOPPED):
         return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
     stopped = outcome == Outcome.STOPPED
@@ -71,7 +73,7 @@ def is_stopped_role(role: str | None) -> bool:
 
 
 def is_false(value: str | None) -> bool:
-    """Return whether a meta attribute is set, and turns something off."""
+    """Return whether a meta attribute's value is one of Pacemaker's spellings of false."""
     return value is not None and value.casefold() in ("false", "off", "no", "n", "0")
 
 
@@ -109,8 +111,8 @@ def _is_unmanaged(vm: VM) -> bool:
 
 
 def _is_probed(cluster: Cluster, name: str, node: str, before: Collection[Call]) -> bool:
-    """Return whether the resource has been probed anew on this node, and has no failure there. Only
-    VMs have their histories in the state; another resource just has to be idle."""
+    """Return whether the resource has been probed anew on this node, and has no failure there. A VM
+    needs operations newer than `before`; any other resource only has to be idle."""
     if any((each.resource, each.node) == (name, node) for each in cluster.failures):
         return False
     vm = cluster.vm(name)

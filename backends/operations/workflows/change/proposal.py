@@ -105,7 +105,8 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
 def _describe_effects(
     cluster: Cluster, change: Change, actions: Sequence[Action]
 ) -> Iterator[Remark]:
-    """Yield the lines of the plan: the warning, what Pacemaker does, and whether that is final."""
+    """Yield the lines of a change's plan: its warning, Pacemaker's actions, and a note if it cannot
+    be undone."""
     spec = SPECS[change.kind]
     if warning := warning_of(cluster, change):
         yield Remark(warning, Level.HARM if spec.hazard else Level.CAUTION)
@@ -122,12 +123,14 @@ def _describe_effects(
 
 
 def drop_reasons(actions: Sequence[Action], requested: Collection[str]) -> tuple[Action, ...]:
-    """Return the actions, without a reason for those on the VMs that the operator has named."""
+    """Return the actions, with the scheduler's reason removed from those on the VMs that the
+    operator has named."""
     return tuple(replace(a, reason=None) if a.resource in requested else a for a in actions)
 
 
 async def _run_change(proposal: Proposal[Change], run: Run) -> None:
-    """Carry out a confirmed change, with any further holds that it needs by now."""
+    """Carry out a confirmed change, with temporary maintenance mode for any further resource that
+    its probes would now disturb."""
     change = await hold_new_bystanders(run.backend, proposal.plan)
     await make_change(run, change, confirmed=proposal.stakes.stopped)
 

@@ -41,7 +41,8 @@ class AlreadySo(str):
 
     @classmethod
     def of(cls, request: Request, reason: str) -> AlreadySo:
-        """Return this reason, with the VM or node that the request is about."""
+        """Create the "nothing to do" result from this reason, and the VM or node that the request
+        names."""
         already = cls(reason)
         if request.kind in (*_OF_NODES, ChangeKind.CONFIRM_FENCING):
             already.node = request.name
@@ -86,7 +87,8 @@ def _has_state(request: Request, goal: Outcome) -> bool:
 
 
 def _has_constraint(request: Request, kind: ConstraintKind, goal: Outcome) -> bool:
-    """Return whether the VM has the requested ban or preference, and runs where that wants it."""
+    """Return whether the VM already has the requested ban or preference, and is placed
+    accordingly."""
     node = request.node or request.vm.node or ""
     is_placed = is_reached(request.cluster, goal, request.name, node)
     return is_placed and lasts_as_asked(request, kind, node)

@@ -47,7 +47,8 @@ def start_or_stop(request: Request) -> Change | str:
 
 
 def _overrides(role: str, kind: ChangeKind) -> bool:
-    """Return whether a member with this role of its own would not follow its group or clone."""
+    """Return whether a member's own `target-role` would defeat this start, stop or restart of its
+    group or clone."""
     if kind is ChangeKind.RESTART:
         return True  # It would either not stop, or not start.
     return is_stopped_role(role) == (kind is ChangeKind.START)
@@ -91,8 +92,9 @@ def _sparing_members(
     owners: Collection[str],
     opposed: Collection[str],
 ) -> Change | str:
-    """Leave the attribute of the members in `owners` as it is. `opposed`: those whose value would
-    defeat the change."""
+    """Adapt a change of a group's or clone's meta attribute so that the members in `owners` keep
+    their own values. Return a refusal instead if the values of the `opposed` members would override
+    it."""
     if resource.orphan:
         return f"{resource.id} is no longer in the configuration"
     if isinstance(change, str) or not owners:

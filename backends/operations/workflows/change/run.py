@@ -50,7 +50,7 @@ PROBE_BEGINS_WITHIN_S = 10.0
 
 
 async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = ()) -> None:
-    """Make a change that the operator has confirmed, and follow it until its effect is proven.
+    """Make a change that the operator has confirmed, and wait until the cluster shows its effect.
 
     `confirmed`: the VMs whose guests may be stopped. Raises `Refused` if nothing was sent;
     `WorkflowFailed`, with the state of the VM or node, afterwards.
@@ -117,10 +117,12 @@ async def run_steps(
     sent: Collection[int] = (),
     done: Collection[int] = (),
 ) -> None:
-    """Send and prove the steps of these changes of an intent, and close its journal entry.
+    """Send each step of these changes, wait until the cluster shows its effect, and finally close
+    the journal entry.
 
-    `pinned`: the VMs that the first step keeps on their nodes. `sent`: the numbers of the steps
-    that an earlier run has sent. `done`: those of them that need no proof either.
+    `pinned`: the VMs that get a location constraint for their nodes with the first step. `sent`:
+    the numbers of the steps that an earlier run has sent. `done`: those of them that are not waited
+    for either.
     """
     before = run.cluster
     affected = {each.vm for each in changes if each.vm}
@@ -154,7 +156,8 @@ async def _settle_and_close(
     affected: set[str],
     before: Cluster,
 ) -> None:
-    """Let Pacemaker finish, remove the pins, close the journal entry, and report success."""
+    """Let Pacemaker finish, remove a restart's temporary location constraints, close the journal
+    entry, and report success."""
     if isinstance(intent, BatchIntent):
         await wait_until_settled(run.backend, {each.vm for each in changes})
         await remove_pins(run)
@@ -194,8 +197,9 @@ def _list_commands(
 async def _send_first_step(
     run: Run, intent: AnyChangeIntent, changes: Sequence[ChangeIntent], pinned: Sequence[str]
 ) -> Sequence[Action]:
-    """Send the first step with the pins, and return what Pacemaker does because of it. An error
-    that means that nothing has changed closes the journal entry."""
+    """Send a change's first step, with location constraints that keep the `pinned` VMs on their
+    nodes, and return Pacemaker's predicted actions. If the step is refused, close the journal entry
+    and raise."""
     is_single = isinstance(intent, ChangeIntent)
     try:
         return await _send_commands(run, _list_commands(intent, changes, 0), pinned)
@@ -262,7 +266,8 @@ async def _prove(
     reported_count = 0
 
     def are_all_proven(cluster: Cluster) -> bool:
-        """Drop the proven changes from `waiting`, and report how many of a batch are left."""
+        """Return whether the step has taken effect for all changes. Update `waiting`, and report
+        how many of a batch are left."""
         nonlocal waiting, reported_count
         waiting = [each for each in waiting if not _is_proven(cluster, each, number, before)]
         if waiting and not is_single and len(waiting) != reported_count:
@@ -271,7 +276,8 @@ async def _prove(
         return not waiting
 
     async def attend_to_failures() -> None:
-        """Let rescues end, and give up a single start that Pacemaker has given up."""
+        """Wait for the recovery of failed migrations. Raise `WorkflowFailed` if a single start has
+        failed, and Pacemaker tries no other node."""
         await run.supervisor.wait_for_rescues()
         if is_single and is_final_start:
             await _require_next_try(run, first, failed_before)
@@ -287,7 +293,8 @@ async def _prove(
 
 
 def _is_proven(cluster: Cluster, change: ChangeIntent, number: int, before: Cluster) -> bool:
-    """Return whether the state shows that this step needs no more waiting."""
+    """Return whether the wait for this step is over: it has taken effect, the node to probe was
+    fenced, or a colleague has set the maintenance mode that it was to end."""
     step = change.steps[number]
     if step.until == Outcome.PROBED:
         fenced = {each.node for each in list_past_fencings(cluster) - list_past_fencings(before)}
@@ -304,7 +311,8 @@ def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: Step) -> 
 
 
 def _is_taken_over(cluster: Cluster, step: Step) -> bool:
-    """Return whether this step has ended a hold, and a colleague's maintenance mode remains."""
+    """Return whether this step has ended vmferry's temporary maintenance mode, but the resource
+    stays in maintenance because somebody else has set that too."""
     if step.until != Outcome.OUT_OF_MAINTENANCE or step.command.edit is None:
         return False
     [name] = meta_changed_by([step.command])
@@ -336,8 +344,8 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
 
 
 async def _wait_until_found(run: Run, before: Resource) -> None:
-    """Wait for the probe of a resource that runs no VM, whose history the state does not have. If
-    it was not active after all, that shows only in that nothing happens any more."""
+    """Wait until probes have found a resource other than a VM active on its earlier nodes, or until
+    Pacemaker stays idle."""
 
     def is_found(cluster: Cluster) -> bool:
         """Return whether the resource is active wherever it was before, and Pacemaker is idle."""

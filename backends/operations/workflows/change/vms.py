@@ -21,9 +21,9 @@ TRYING_TO_RUN = frozenset({VMState.STARTING, VMState.FAILED, VMState.STOPPED})
 
 
 def start(request: Request) -> Change | str:
-    """Plan to start a VM, or return why not. Remove the role that keeps it stopped. If its group is
-    stopped, it gets a role of its own; if both are, and the group has no other VM, the group is
-    started."""
+    """Plan to start a VM by removing its `target-role=Stopped`, or return why not. If only its
+    group is stopped, the VM gets `target-role=Started`. If both are, and the group has no other VM,
+    the group is started."""
     vm, cluster = request.vm, request.cluster
     if vm.state is not VMState.STOPPED:
         return f"{vm.id} {state_text(vm)}"

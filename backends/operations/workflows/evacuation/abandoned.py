@@ -33,8 +33,8 @@ _PURPOSE = "remove the constraints of an abandoned evacuation"
 
 
 def find_left_behind(cluster: Cluster, node: str) -> tuple[Record, ...]:
-    """Return the records that an abandoned evacuation of the node has left elsewhere. Those of a
-    VM that needs a recovery first are left to `vmferry clear`."""
+    """Return the CIB records of temporary settings that an abandoned evacuation of this node has
+    left for VMs on other nodes. VMs that migrate or need a recovery are left out."""
     abandoned = [each for each in cluster.records if each.is_abandoned]
     runs = {each.run for each in abandoned if _is_of_evacuation(cluster, each, node)}
     found = []
@@ -48,7 +48,8 @@ def find_left_behind(cluster: Cluster, node: str) -> tuple[Record, ...]:
 
 
 def _is_of_evacuation(cluster: Cluster, record: Record, node: str) -> bool:
-    """Return whether an evacuation of this node has written the record."""
+    """Return whether the temporary settings in this CIB record come from an evacuation of this
+    node."""
     if record.evacuates is not None:
         return record.evacuates == node
     # Earlier releases do not name the node, but the history shows where the VM came from.
@@ -59,7 +60,8 @@ def _is_of_evacuation(cluster: Cluster, record: Record, node: str) -> bool:
 
 
 def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command, ...]:
-    """Return one write that removes the constraints which these records name."""
+    """Return one CIB write that removes the `cli-prefer` constraints which an abandoned evacuation
+    has listed in these records."""
     edits: list[Command] = []
     for record in records:
         vm = cluster.vm(record.resource)
@@ -69,16 +71,21 @@ def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command,
 
 
 async def revert_left_behind(run: Run, node: str) -> str | None:
-    """Revert the records that the plan has adopted. Return a sentence if their constraints stay;
-    the other settings then go at the end of the operation."""
+    """Remove the location constraints and temporary settings that an abandoned evacuation of the
+    node has left, as far as the plan showed them. Return an explanation if the constraints have to
+    stay."""
 
     def list_records(cluster: Cluster) -> list[Record]:
+        """Return the abandoned CIB records of temporary settings that this run has taken over."""
         return [each for each in find_left_behind(cluster, node) if each.key in run.adopted]
 
     def list_edits(cluster: Cluster) -> tuple[Command, ...]:
+        """Return the removals of the abandoned evacuation's location constraints."""
         return list_removals(cluster, list_records(cluster))
 
     async def require_to_stay_away() -> None:
+        """Raise `Refused` if removing the location constraints would bring a resource to the
+        evacuated node."""
         for action in await run.backend.simulate(list_edits(run.cluster)):
             if action.target == node:
                 raise Refused(f"Pacemaker would {action}")
@@ -124,7 +131,8 @@ async def propose_revert(context: Context, node: str) -> Proposal[None]:
 
 
 async def _run_revert(proposal: AnyProposal, run: Run) -> None:
-    """Remove what the abandoned evacuation has left. Raises `WorkflowFailed` if that stays."""
+    """Remove the location constraints and temporary settings of an abandoned evacuation. Raises
+    `WorkflowFailed` if the constraints have to stay."""
     node = proposal.name
     if kept := await revert_left_behind(run.allowing(proposal.stakes.stopped), node):
         raise WorkflowFailed(kept, fix="`vmferry clear VM` shows what would happen without them")

@@ -28,8 +28,9 @@ from backends.operations.workflows.evacuation.plan import (
 async def clear_constraints(
     run: Run, intent: EvacuationIntent, *, is_partial: bool = False
 ) -> None:
-    """Remove the constraints of the moves, except where that would bring a VM back to the node or
-    harm a guest. Remove the pins too. `is_partial`: keep them if VMs would move without them."""
+    """Remove the evacuation's location constraints, except where that would bring a VM back to the
+    node or harm a guest. `is_partial`: also leave those that keep the VMs of other nodes in place,
+    if VMs would migrate without them."""
     await wait_for_copies(run, Stage.CLEARING)
     await run.supervisor.wait_for_rescues()
     if find_pins(run):
@@ -46,8 +47,8 @@ async def clear_constraints(
 
 
 async def _clear_pins(run: Run, intent: EvacuationIntent, *, is_partial: bool) -> None:
-    """Remove the pins, together with the moves' constraints if the node is in standby, and wait
-    until the VMs have settled."""
+    """Remove the location constraints that kept the VMs of other nodes in place, and those of the
+    moves too if the node is in standby. Wait until the VMs have settled."""
     vms = [*list_constrained_vms(run, intent), *find_pins(run)]
     node = run.cluster.node(intent.node)
     if node is not None and node.standby:
@@ -57,8 +58,8 @@ async def _clear_pins(run: Run, intent: EvacuationIntent, *, is_partial: bool) -
 
 
 async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[str]) -> None:
-    """Remove the constraints of the VMs that return anyway, as when their target goes into standby.
-    Those would move them again later, without protection."""
+    """Remove the moves' location constraints from the VMs that return to the evacuated node in
+    spite of them. Left in place, they would cause an unsupervised migration later."""
     due = {each.resource for each in await run.backend.simulate(()) if each.target == intent.node}
     if returning := [vm for vm in kept if vm in due]:
         await wait_until_settled(run.backend, returning)
@@ -67,16 +68,17 @@ async def _clear_returned(run: Run, intent: EvacuationIntent, kept: Collection[s
 
 
 async def wait_for_copies(run: Run, stage: Stage) -> None:
-    """Wait for the migrations that the last state shows. Each change reads a fresh one itself."""
+    """Wait until the running migrations have ended, if the last known cluster state shows any."""
     if not has_no_migration(run.cluster):
         await run.wait_for_migrations(stage)
 
 
 async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collection[str]) -> bool:
-    """Remove in one write the constraints that still name the evacuation's targets. Return whether
-    they have to stay."""
+    """Remove the evacuation's location constraints of these VMs in one CIB write. Return `True` if
+    that was refused, as when a VM would move back."""
 
     def list_edits(cluster: Cluster) -> list[Command]:
+        """Return the removals of the evacuation's location constraints of these VMs."""
         own = {*list_constrained_vms(run, intent)} & {*vms}
         edits = []
         for each in intent.evacuees:
@@ -85,11 +87,14 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         return [*edits, *list_pin_removals(run, vms)]
 
     async def require_to_stay_away() -> None:
+        """Raise `Refused` if one of the VMs would move back without its location constraint."""
         for action in await run.backend.simulate(list_edits(run.cluster)):
             if action.target == intent.node and action.resource in vms:
                 raise Refused(f"Pacemaker would {action}")
 
     def list_spent(_: Cluster) -> list[Record]:
+        """Return the CIB records of temporary settings that were made for the moves of these
+        VMs."""
         return [record for record in run.records if record.cause in vms]
 
     try:
@@ -105,8 +110,8 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
 
 
 def list_constrained_vms(run: Run, intent: EvacuationIntent) -> list[str]:
-    """Return the VMs that still have the constraint of their move, and are neither migrating nor
-    blocked."""
+    """Return the evacuated VMs that still have their move's location constraint, and are neither
+    migrating nor blocked."""
     names = []
     for evacuee in intent.evacuees:
         vm = run.cluster.vm(evacuee.vm)
@@ -122,14 +127,16 @@ def list_constrained_vms(run: Run, intent: EvacuationIntent) -> list[str]:
 
 
 def _has_moved(run: Run, vm: str) -> bool:
-    """Return whether this evacuation has moved the VM.
+    """Return whether this evacuation, rather than a colleague, has moved the VM.
 
-    A colleague may have chosen the same target. Only the journal knows the moves of an earlier
-    version, of a login that may write no record, and of a VM that has been held since."""
+    The journal is searched too, since the CIB does not tell who moved a VM after an earlier
+    version, a restricted login, or a temporary maintenance mode.
+    """
     if any(each.resource == vm and each.prefers for each in run.records):
         return True
 
     def is_own_move(intent: object) -> bool:
+        """Return whether this journal entry is a move of the VM since the evacuation began."""
         if not isinstance(intent, MoveIntent):
             return False
         return intent.vm == vm and intent.at >= run.entry.intent.at
@@ -157,5 +164,5 @@ def has_any_vm_left(run: Run, intent: EvacuationIntent) -> bool:
 
 
 def has_move_constraint(vm: VM, target: str | None) -> bool:
-    """Return whether the VM has the constraint that a move to that node sets."""
+    """Return whether the VM has a `cli-prefer` constraint for `target`, as a move sets it."""
     return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)

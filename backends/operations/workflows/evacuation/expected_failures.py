@@ -46,8 +46,8 @@ def _adjust_vm(
     report: Report,
     placed: Mapping[EvacuationWay, Mapping[str, str]],
 ) -> EvacuatedVM:
-    """Return a VM's entry with the failures that the doctor expects. `placed`: where the VMs that
-    get their huge pages go, in each way."""
+    """Correct one VM's planned outcome for the migrations and starts that the doctor expects to
+    fail. `placed`: for each way of evacuating, the targets of the VMs whose huge pages fit."""
     if leaving.target is not None and _find_failing_verdict(
         cluster, leaving, node, leaving.target, report
     ):
@@ -60,7 +60,8 @@ def _adjust_vm(
 
 
 def _adjust_start(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
-    """Turn a restart into a stop if the VM can start on no node."""
+    """Change a VM's planned outcome from a restart elsewhere to a stop, if the doctor expects its
+    start to fail on every other node."""
     if (
         leaving.by_standby is not Outcome.REBOOT
         or leaving.is_elsewhere
@@ -102,7 +103,8 @@ def _adjust_standby(
 def _find_failing_verdict(
     cluster: Cluster, leaving: EvacuatedVM, source: str, target: str, report: Report
 ) -> Verdict | None:
-    """Return the adjusted verdict if this migration is expected to fail, otherwise `None`."""
+    """Return the verdict with the consequences if the doctor expects this live migration to fail,
+    otherwise `None`."""
     action = Action(ActionKind.MIGRATE, leaving.vm, source, target)
     live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
     advised = adjust_verdict(cluster, live, report)

@@ -76,7 +76,8 @@ class EmptyNode(Goal):
         return preferred
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
-        """Choose an allowed target for each VM that can migrate live, and note the `misfits`."""
+        """Choose an allowed target for each VM that can migrate live, and note in `misfits` the VMs
+        that exceed their target's free memory."""
         demands = [_restrict_nodes(each, is_allowed) for each in self._demands]
         placement = await self._place_demands(demands)
         # Ordinary memory can be overcommitted, but huge pages cannot.
@@ -89,8 +90,8 @@ class EmptyNode(Goal):
         return {vm: node for vm in movable if (node := nodes.get(vm))}
 
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
-        """Object if a move takes a VM along that gets no huge pages. The operator decides on all
-        other side effects."""
+        """Return an objection if the moves would bring a VM, such as a colocated one, to a node
+        with too few huge pages for it."""
         if not self._lacks_huge_pages:
             return None
         arrivals = {a.resource: a.target for a in actions if a.target and a.target != a.source}
@@ -115,8 +116,9 @@ class EmptyNode(Goal):
         return {vm: to for vm, to in allowed.items() if arrivals.get(vm) == to}
 
     async def _preview(self, vms: Sequence[str]) -> dict[str, dict[str, Verdict]]:
-        """Return the verdicts for the operator's targets and the nodes with free memory. They leave
-        out moves back, since no VM can return to a node in standby."""
+        """Simulate each VM's move to the operator's targets and to the nodes with free memory, and
+        return the verdicts by VM and node. Moves back are ignored, since the node will be in
+        standby."""
         roomy = (
             n.name for n in self._cluster.nodes if free_memory_bytes(n) or n.free_huge_pages_bytes
         )
@@ -124,6 +126,8 @@ class EmptyNode(Goal):
         found = await self._planner.backend.preview_separately(vms, nodes) if vms else {}
 
         def adjust(verdict: Verdict) -> Verdict:
+            """Return the verdict without moves back to the evacuated node, and with the doctor's
+            findings."""
             left = {each.resource for each in verdict.actions if each.source == self._node}
             away = (a for a in verdict.actions if a.target != self._node or a.resource not in left)
             return adjust_verdict(
@@ -133,7 +137,8 @@ class EmptyNode(Goal):
         return {vm: {node: adjust(each) for node, each in found[vm].items()} for vm in found}
 
     def _list_demands(self, vms: Sequence[str], preferred: Targets) -> Iterator[Demand]:
-        """Yield a demand for each VM, or one for several if a move takes others along."""
+        """Yield a placement request, with the possible targets, for each VM or each set of VMs that
+        must move together."""
         allowed = {vm: {preferred[vm]} if vm in preferred else set() for vm in vms}
         ties = [{vm} for vm in vms]
         for moved, node in self._list_live_moves(set(vms)):
@@ -147,7 +152,8 @@ class EmptyNode(Goal):
             yield self._make_demand(names, nodes, preferred.get(names[0]))
 
     def _list_live_moves(self, vms: set[str]) -> Iterator[tuple[set[str], str]]:
-        """Yield the VMs and the target of each previewed move that only migrates some of `vms`."""
+        """Yield the VMs and the target of each simulated move that does nothing but migrate some of
+        `vms` live."""
         for by_node in self._verdicts.values():
             for verdict in by_node.values():
                 moved = {each.resource for each in verdict.actions}
@@ -155,7 +161,8 @@ class EmptyNode(Goal):
                     yield moved, verdict.node
 
     def _make_demand(self, vms: Sequence[str], nodes: set[str], preferred: str | None) -> Demand:
-        """Return the demand of VMs that move together. The operator's choices narrow `nodes`."""
+        """Return the placement request for VMs that move together to one of `nodes`. A target that
+        the operator has chosen excludes the others, and has priority."""
         chosen = [{self._edits.targets[vm]} for vm in vms if vm in self._edits.targets]
         return Demand(
             tuple(require_vm(self._cluster, vm) for vm in vms),
@@ -165,7 +172,8 @@ class EmptyNode(Goal):
         )
 
     async def _place_demands(self, demands: Sequence[Demand]) -> Placement:
-        """Place these VMs, and leave room for those that only the standby moves."""
+        """Assign these VMs to nodes by free memory, and leave room for the VMs that only the
+        standby moves."""
         demands = [each for each in demands if each.nodes]
         decided = {vm.id for each in demands for vm in each.vms} | self._edits.left_out
         actions = {each.resource: each for each in self._standby}
@@ -188,7 +196,7 @@ def _only_migrates(verdict: Verdict) -> bool:
 
 
 def _restrict_nodes(demand: Demand, is_allowed: IsAllowed) -> Demand:
-    """Return the demand with only the nodes that are allowed for all its VMs."""
+    """Return the placement request with only the target nodes that are allowed for all its VMs."""
     nodes = (node for node in demand.nodes if all(is_allowed(vm.id, node) for vm in demand.vms))
     return replace(demand, nodes=tuple(nodes))
 

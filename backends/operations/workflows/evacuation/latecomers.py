@@ -37,8 +37,8 @@ async def find_latecomers(run: Run, intent: EvacuationIntent) -> list[Evacuee]:
 
 
 async def require_safe_departure(run: Run, intent: EvacuationIntent) -> None:
-    """Raise `Refused` if the standby would stop the storage of a VM that a colleague has pinned to
-    the node since the plan. A new plan offers to move that VM first."""
+    """Raise `Refused` if the standby would stop the storage of a VM that a colleague's `cli-prefer`
+    constraint has brought to the node since the plan. A new plan offers to move that VM first."""
     pinned = {vm.id for vm in _list_unforeseen(run, intent) if is_preferred_on(vm, intent.node)}
     if not pinned:
         return

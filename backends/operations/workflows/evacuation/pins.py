@@ -36,7 +36,8 @@ Pins = Mapping[str, str]
 async def plan_pins(
     backend: Backend, node: str, moves: AcceptedMoves
 ) -> tuple[Pins, tuple[Action, ...]]:
-    """Return the pins that these moves need, and what Pacemaker does in response to both."""
+    """Plan location constraints that keep the VMs of other nodes in place, if the evacuation's
+    moves would displace any. Return their nodes by VM, and Pacemaker's predicted actions."""
     cluster = backend.cluster
     drifting = list_displaced(cluster, node, moves.actions)
     if not drifting:
@@ -70,40 +71,46 @@ def list_displaced(cluster: Cluster, node: str, actions: Sequence[Action]) -> se
 
 
 def _list_movable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
-    """Return those of these VMs that can be pinned, and that Pacemaker could move."""
+    """Return those of these VMs that are managed, run on one node, and have no `cli-prefer`
+    constraint yet."""
     vms = list_pinnable(cluster, sorted(names))
     return [vm for vm in vms if vm.managed and not vm.maintenance and vm.nodes == (vm.node,)]
 
 
 async def set_pins(run: Run, node: str, pins: Pins) -> None:
-    """Set these pins in one write, and take over those that the node's last evacuation has left.
-    Raises what `Run.change` raises."""
+    """Set the location constraints that keep the VMs of other nodes in place, and take over any
+    that the node's last evacuation has left. Raises what `Run.change` raises."""
     if left := _find_earlier_pins(run, node):
         run.entry.note(_PINNED, "the last evacuation has left pins", places=tuple(left.items()))
     if not pins:
         return
 
     def list_due(cluster: Cluster) -> dict[str, str]:
+        """Return the node of each VM to keep in place, if it still runs where the plan saw it."""
         # A colleague may have moved a VM since the plan. Its pin would move it back.
         return {vm.id: pins[vm.id] for vm in _list_movable(cluster, pins) if vm.node == pins[vm.id]}
 
     def list_edits(cluster: Cluster) -> list[Command]:
+        """Return the edit that adds the location constraints which keep VMs in place."""
         due = list_due(cluster)
         return [constraint_commands.pin(due)] if due else []
 
     async def write_journal() -> None:
+        """Note in the journal which VMs get a location constraint, and for which nodes."""
         run.entry.note(_PINNED, "pinning VMs", places=tuple(list_due(run.cluster).items()))
 
     await run.allowing(()).change(list_edits, Stage.PREPARING, check=write_journal)
 
 
 def find_pins(run: Run) -> Pins:
-    """Return the pins of this evacuation that are still set."""
+    """Return the VMs of other nodes that this evacuation still keeps in place by a location
+    constraint, each with its node."""
     return _read_pins(run.cluster, run.entry.notes, _PINNED)
 
 
 def _find_earlier_pins(run: Run, node: str) -> Pins:
-    """Return the pins that the node's last evacuation has left, and that are still set."""
+    """Return the VMs that a location constraint from the node's last evacuation still keeps in
+    place, each with its node."""
     if not any(has_pin(vm, vm.node) for vm in run.cluster.vms if vm.node):
         return {}  # This spares the search of the journal.
     for intent, lines in run.journal.finished_entries(run.cluster):
@@ -113,7 +120,8 @@ def _find_earlier_pins(run: Run, node: str) -> Pins:
 
 
 def _read_pins(cluster: Cluster, notes: Iterable[Note], stage: str) -> Pins:
-    """Return the pins that the journal's notes of this stage name, if they are still set."""
+    """Return the VMs and nodes in the journal's notes of this stage, where the VM still has a
+    `cli-prefer` constraint for that node."""
     noted: dict[str, str] = {}
     for note in notes:
         if note.stage == stage:
@@ -122,7 +130,8 @@ def _read_pins(cluster: Cluster, notes: Iterable[Note], stage: str) -> Pins:
 
 
 def list_pin_removals(run: Run, vms: Iterable[str]) -> list[Command]:
-    """Return the edits that remove the pins of these VMs."""
+    """Return the edits that remove the location constraints by which this evacuation keeps these
+    VMs in place."""
     pins, edits = find_pins(run), []
     for vm in vms:
         if vm in pins:
@@ -131,8 +140,8 @@ def list_pin_removals(run: Run, vms: Iterable[str]) -> list[Command]:
 
 
 async def remove_pins(run: Run, *, may_migrate: bool) -> None:
-    """Remove the pins in one write, except those without which a guest would be stopped.
-    `may_migrate`: whether VMs may migrate because of that. If not, all pins stay or none."""
+    """Remove the location constraints that kept the VMs of other nodes in place, except where that
+    would stop a guest. Without `may_migrate`, all stay if their removal would migrate a VM."""
     vms = await _choose_removable(run, may_migrate=may_migrate)
     if vms:
         with suppress(Refused):  # The last line names the pins that stay.
@@ -142,8 +151,8 @@ async def remove_pins(run: Run, *, may_migrate: bool) -> None:
 
 
 async def _choose_removable(run: Run, *, may_migrate: bool) -> list[str]:
-    """Return the VMs whose pins can go without stopping a guest, and without a migration unless
-    `may_migrate`."""
+    """Return the VMs kept in place whose location constraints can be removed without stopping a
+    guest, and without a migration unless `may_migrate`."""
     vms = [*find_pins(run)]
     while vms:
         actions = await predict_side_effects(run.backend, list_pin_removals(run, vms), at_once=True)
@@ -159,7 +168,8 @@ async def _choose_removable(run: Run, *, may_migrate: bool) -> list[str]:
 
 
 def describe_pins(run: Run) -> list[str]:
-    """Return a clause for the last line, if pins remain."""
+    """Return a clause for the final message that names the VMs which the evacuation's location
+    constraints still keep in place, if any."""
     if not (vms := [*find_pins(run)]):
         return []
     return [f"constraints keep {some_of(vms)} in place until a full evacuation or `vmferry clear`"]

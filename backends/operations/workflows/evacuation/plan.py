@@ -126,7 +126,8 @@ class EvacuationPlan(Struct, frozen=True):
     """The VMs of other nodes that are kept in place during the moves, with their nodes."""
 
     def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
-        """Return what the scheduler does. `standby`: whether the node is put into standby."""
+        """Return Pacemaker's predicted actions for this way of evacuating. `standby`: whether the
+        node is put into standby."""
         moved = {move.vm for move in self.moves if way is EvacuationWay.VM_BY_VM}
         actions: list[Action] = []
         if moved:
@@ -139,13 +140,15 @@ class EvacuationPlan(Struct, frozen=True):
         return tuple(distinct.values())
 
     def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
-        """Return the actions that are not the outcome of one of its VMs."""
+        """Return Pacemaker's predicted actions beyond the planned moves and stops of VMs, such as
+        the stop of the node's storage."""
         own = {each.vm for each in self.vms if standby or each.fate(way) is Outcome.LIVE}
         actions = self.actions(way, standby=standby)
         return tuple(a for a in actions if a.resource not in own or a.target == self.node)
 
     def all_warnings(self, way: EvacuationWay) -> tuple[str, ...]:
-        """Return all warnings that apply to this way."""
+        """Return all warnings for this way of evacuating: failing starts, shutdown timeouts, and
+        risks."""
         return (*self.failing_starts, *self.shutdown_limits(way), *self.risks(way))
 
     def risks(self, way: EvacuationWay) -> tuple[str, ...]:
@@ -165,7 +168,7 @@ class EvacuationPlan(Struct, frozen=True):
         return tuple(leaving.vm for leaving in self.vms if leaving.fate(way) in fates)
 
     def interrupted(self, way: EvacuationWay) -> tuple[str, ...]:
-        """Return the VMs whose guests would be stopped. Enter alone does not confirm that."""
+        """Return the VMs whose guests this way of evacuating would stop or restart."""
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
@@ -192,9 +195,9 @@ class EvacuationPlan(Struct, frozen=True):
 
     @property
     def moves(self) -> tuple[Move, ...]:
-        """The live moves. Each allows what was confirmed with the whole plan: live side effects,
-        and a shortage of ordinary memory where the plan shows one. The constraints are removed once
-        the node is in standby."""
+        """The planned live moves, for the queue. Each accepts live side effects, and a shortage of
+        ordinary memory that the plan shows. Each keeps its location constraint, so that the VM
+        cannot return before the standby."""
         loads = self.loads(EvacuationWay.VM_BY_VM)
         doubted = {(each.node, False) for each in loads if not each.fits and not each.huge_pages}
         moves = []
@@ -208,8 +211,8 @@ class EvacuationPlan(Struct, frozen=True):
         return tuple(moves)
 
     def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
-        """Return the exact commands. If guests would be stopped and `allow_reboot` is not set, an
-        evacuation VM by VM leaves out the standby."""
+        """Return the evacuation's commands, in their order. If guests would be stopped and
+        `allow_reboot` is not set, an evacuation VM by VM leaves out the standby."""
         standby = node_commands.standby(self.node, on=True)
         if way is EvacuationWay.STANDBY:
             if self.forbidding_standby(way):
@@ -322,7 +325,8 @@ def _warn_of_failing_stops(cluster: Cluster, node: str) -> Iterator[str]:
 
 
 def with_misfits(plan: EvacuationPlan, misfits: Collection[str]) -> EvacuationPlan:
-    """Mark the VMs that overfill their targets, and move them last."""
+    """Return the plan with the VMs that exceed their target's free memory flagged, and sorted
+    last."""
     vms = (
         replace(each, overfills=each.vm in misfits and bool(each.goes_to(EvacuationWay.VM_BY_VM)))
         for each in plan.vms
@@ -339,9 +343,11 @@ def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
     vms = [vm for vm in (cluster.vm(leaving.vm) for leaving in plan.vms) if vm is not None]
 
     def live(way: EvacuationWay) -> list[VM]:
+        """Return the VMs that migrate live in this way of evacuating."""
         return [vm for vm in vms if vm.id in plan.having(way, Outcome.LIVE)]
 
     def goes(way: EvacuationWay) -> dict[str, str | None]:
+        """Return each VM's new node in this way of evacuating."""
         return {leaving.vm: leaving.goes_to(way) for leaving in plan.vms}
 
     moved = {move.vm for move in plan.moves}

@@ -28,7 +28,8 @@ _NOT_NOW = {
 async def wait_until_plannable(
     backend: Backend, node: str, say: Callable[[str], object] = lambda _: None
 ) -> None:
-    """Wait for the VMs on their way from or to the node. That decides which ones have to leave."""
+    """Wait until the migrations from or to the node have ended, so that it is known which VMs have
+    to be evacuated."""
     if vms := list_migrating(backend.cluster, node):
         say(f"waiting for the migration of {all_of(vms)}")
         await Waiter(backend).until(

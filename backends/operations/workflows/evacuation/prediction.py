@@ -103,8 +103,9 @@ async def _plan_around_moves(
     accepted: AcceptedMoves,
     standby: Sequence[Action],
 ) -> EvacuationPlan:
-    """Return the plan with these moves, the pins that they need, and what follows them.
-    `standby`: what the scheduler would do at a standby without the moves."""
+    """Build the evacuation's plan from the accepted moves: add location constraints that keep other
+    VMs in place, and predict the standby and the cleanup. `standby`: what the scheduler would do at
+    a standby without the moves."""
     targets = accepted.targets
     pins, moves = await plan_pins(backend, node, accepted)
     clearing: tuple[Action, ...] = ()
@@ -127,7 +128,8 @@ def _may_end_elsewhere(
     moves: Sequence[Action],
     standby: Sequence[Action],
 ) -> bool:
-    """Return whether the moves and the standby, each simulated alone, may not tell the end."""
+    """Return whether the moves and the standby have to be simulated in sequence, because VMs may
+    end up on other nodes than the separate simulations show."""
     if not targets:
         return False
     if list_displaced(cluster, node, (*moves, *standby)):
@@ -141,7 +143,8 @@ def _may_end_elsewhere(
 async def _predict_end(
     backend: Backend, node: str, targets: Targets, pins: Pins, moves: Sequence[Action]
 ) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
-    """Return what follows the moves: at the standby, and at the removal of the constraints."""
+    """Simulate the whole evacuation, and return Pacemaker's further actions after the moves: those
+    at the standby, and those at the removal of the location constraints."""
     steps = [constraint_commands.pin(pins)] if pins else []
     steps += [constraint_commands.moves(targets), node_commands.standby(node, on=True)]
     in_standby = await predict_side_effects(backend, steps)
@@ -169,10 +172,11 @@ async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> Evacu
 async def _leave_behind(
     backend: Backend, plan: EvacuationPlan, staying: Mapping[str, str]
 ) -> EvacuationPlan:
-    """Keep these VMs on the node, each for its reason. A VM also stays if its move would take one
-    of them along, or stop a guest."""
+    """Return the plan in which the `staying` VMs remain on the node, each for its reason. A VM also
+    stays if its move would take one of them along, or stop a guest."""
 
     def why_not(actions: Sequence[Action]) -> str | None:
+        """Return an objection if these actions stop a guest, or affect a VM that has to stay."""
         if why := why_harmful(backend.cluster, actions):
             return why
         along = sorted(staying.keys() & {each.resource for each in actions})
@@ -184,6 +188,7 @@ async def _leave_behind(
     reasons = {**staying, **accepted.rejected}
 
     def keep_on_node(leaving: EvacuatedVM) -> EvacuatedVM:
+        """Return the VM's entry in the plan, changed so that the VM stays on the node."""
         return replace(
             leaving,
             target=None,

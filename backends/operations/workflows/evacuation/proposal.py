@@ -167,8 +167,8 @@ def _draft(
     *,
     allow_reboot: bool,
 ) -> Proposal[EvacuationPlan]:
-    """Draft the evacuation. It is whole if it ends with the standby; otherwise it only moves
-    VMs."""
+    """Build the evacuation's proposal, before the common checks. If VMs have to stay, it only moves
+    the others, and sets no standby."""
     cluster, node = context.backend.cluster, plan.node
     sent = plan.commands(way, allow_reboot=allow_reboot)
     is_whole = node_commands.standby(node, on=True) in sent
@@ -240,7 +240,8 @@ def _find_refusal(plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool) -
 def _list_warnings(
     cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, work: Work
 ) -> Iterator[str]:
-    """Yield the plan's warnings, and those on strays, abandoned records and unknown memory."""
+    """Yield the plan's warnings, and those on guests unknown to Pacemaker, leftovers of abandoned
+    operations, and targets whose free memory is not known."""
     for text in describe_strays(cluster, plan.node):
         yield f"{text}: the node will not be empty"
     yield from plan.warnings
@@ -253,8 +254,8 @@ def _list_warnings(
 
 
 def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[str]:
-    """Describe the records of abandoned operations, such as that of a VM which needs a
-    recovery. `adopted`: the VMs whose records this evacuation reverts itself."""
+    """Yield a warning with advice for each abandoned operation that has left temporary settings in
+    the CIB. `adopted`: the VMs whose settings this evacuation reverts itself."""
     by_run: dict[str, list[Record]] = {}
     for record in cluster.records:
         if record.is_abandoned and record.cause not in adopted:
@@ -288,7 +289,8 @@ def _list_rows(
 def _list_effects(
     cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
 ) -> Iterator[Remark]:
-    """Yield the headline, then remarks on a missing standby, pinned VMs and side effects."""
+    """Yield the plan's headline, then remarks on an omitted standby, on VMs that location
+    constraints keep in place, and on side effects."""
     node, stopped = plan.node, plan.interrupted(way)
     count = sum(not each.is_elsewhere for each in plan.vms)
     yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_describe_method(plan, way)}")
@@ -339,7 +341,8 @@ async def _run_evacuation(
     results: list[Progress] = []
 
     def hold_result(progress: Progress) -> None:
-        """Pass progress on, but keep the last line back until the advice can be added."""
+        """Pass progress on, but keep the final message back until the advice on powering the node
+        off can be added."""
         if progress.stage is Stage.DONE and not progress.vm:
             results.append(progress)
         else:

@@ -32,8 +32,8 @@ from backends.operations.workflows.move.control import STOPPED
 
 
 def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outcome]) -> None:
-    """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
-    was confirmed."""
+    """Close the evacuation's journal entry, and report the result. Raises `WorkflowFailed` if the
+    node is not empty, a guest was stopped without consent, or a temporary setting remains."""
     cluster, node = run.cluster, intent.node
     rebooted = {each.vm for each in outcomes if each.end is MoveOutcome.REBOOTED}
     tally = _Tally()
@@ -50,8 +50,8 @@ def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outc
 
 
 async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None:
-    """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
-    The node does not go into standby."""
+    """End an evacuation in which some VMs stay: remove the location constraints of the moved VMs
+    where possible, and report. The node does not go into standby."""
     await clear_constraints(run, intent, is_partial=True)
     cluster, node = run.cluster, intent.node
     gone = {}
@@ -69,8 +69,8 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
 
 
 async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> NoReturn:
-    """End the evacuation early. Of the moves' constraints, only those stay that keep a VM from
-    going back to the node. Raises `WorkflowFailed`."""
+    """End the evacuation after an error: remove its location constraints, except those that keep a
+    VM from moving back, and raise `WorkflowFailed` with the node's state."""
     await clear_constraints(run, intent)
     run.entry.close(f"given up: {cause.what}")
     node, cluster = intent.node, run.cluster
@@ -101,7 +101,8 @@ class _Tally:
     """A clause for each VM that has not ended as the operator confirmed."""
 
     def add_vm(self, node: str, evacuee: Evacuee, vm: VM, *, was_rebooted: bool) -> None:
-        """Count a VM that had to leave `node`. `was_rebooted`: the supervisor saw a restart."""
+        """Count a VM that had to leave `node` as migrated, restarted, stopped, or a problem.
+        `was_rebooted`: the supervisor saw a restart."""
         if node in vm.nodes or vm.node == node:
             self.problems.append(f"{vm.id} stays on it ({_name_state(vm)})")
         elif vm.node is None:
@@ -115,7 +116,8 @@ class _Tally:
             self.moved.append(vm.id)
 
     def _add_stopped_vm(self, evacuee: Evacuee, vm: VM) -> None:
-        """Count a VM that runs on no node."""
+        """Count a VM that runs nowhere as disabled by somebody else, stopped with consent, or a
+        problem."""
         if vm.is_disabled:
             self.disabled.append(vm.id)
         elif evacuee.reboot:
@@ -136,8 +138,8 @@ class _Tally:
 
 
 def _describe_loose_ends(run: Run, intent: EvacuationIntent) -> Iterator[str]:
-    """Yield what is wrong besides the planned VMs' places: anything else on the node, temporary
-    settings that remain, and the loss of the node."""
+    """Yield the problems left after an evacuation: unplanned VMs or active resources on the node,
+    remaining location constraints or maintenance modes, and the loss of the node."""
     cluster, node = run.cluster, intent.node
     planned = {evacuee.vm for evacuee in intent.evacuees}
     for vm in list_vms_on(cluster, node):
@@ -196,7 +198,8 @@ def describe_stopped_queue(cluster: Cluster, node: str) -> str:
 
 
 def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
-    """Return the end of a sentence, if any of these VMs still has the constraint of its move."""
+    """Return a clause for the final message that names the VMs which still have their move's
+    location constraint. It is empty if none has."""
     held = [
         vm.id for vm in cluster.vms if vm.id in targets and has_move_constraint(vm, targets[vm.id])
     ]

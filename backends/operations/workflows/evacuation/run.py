@@ -115,7 +115,7 @@ class Evacuation:
             raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
 
     def _list_evacuees(self, cluster: Cluster) -> tuple[Evacuee, ...]:
-        """Return the VMs for the journal: those of the plan, and those that still have a
+        """Return the VMs for the journal: those of the plan, and those that still have a location
         constraint from the node's last evacuation."""
         confirmed = self._plan.interrupted(self._way) if self._allow_reboot else ()
         evacuees = []
@@ -130,7 +130,8 @@ class Evacuation:
         return tuple(evacuees)
 
     def _list_staying(self) -> list[EvacuatedVM]:
-        """Return the VMs that the plan leaves in place if it has to do without the standby."""
+        """Return the VMs that stay, and so rule out the standby, such as those whose stop the
+        operator has not confirmed."""
         plan, way = self._plan, self._way
         unconfirmed = () if self._allow_reboot else plan.interrupted(way)
         if not unconfirmed:
@@ -140,7 +141,7 @@ class Evacuation:
         return spared + unmoved
 
     def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
-        """Return the VM's present constraints that its move to `target` may remove."""
+        """Return the VM's existing bans and preferences that its move to `target` may remove."""
         if vm.node not in (None, self._plan.node):
             return ()  # A colleague has moved it while the plan was open, perhaps to that target.
         return removable(vm, target, self._run.bans)
@@ -174,8 +175,9 @@ class Evacuation:
     def _why_no_standby(
         self, cluster: Cluster, residents: Collection[str], late_stops: Collection[str]
     ) -> str | None:
-        """Return why the node stays in service after the moves. `residents`: the VMs that were on
-        it before. `late_stops`: the guests that the removal of the constraints would stop."""
+        """Return why the node must not go into standby after the moves, or `None`. `residents`: the
+        VMs that were on it before. `late_stops`: the guests that would stop when the moves'
+        location constraints are removed."""
         node = self._plan.node
         if self.queue is not None and self.queue.state.stopped is not None:
             return describe_stopped_queue(cluster, node)
@@ -195,8 +197,8 @@ class Evacuation:
         return None
 
     async def _move_restarted(self, queue: MoveQueue) -> None:
-        """Move the VMs that were stopped in their turn, and run on the node again. Like latecomers,
-        they should not leave with the standby."""
+        """Move the VMs that the queue skipped, as when they were stopped, and that now run on the
+        node again."""
         run, node = self._run, self._plan.node
         here = {
             vm.id
@@ -209,7 +211,8 @@ class Evacuation:
             await MoveQueue(run.backend, moves, within(run), limit=1).run(run.report)
 
     async def _move_latecomers(self, run: Run, intent: EvacuationIntent) -> EvacuationIntent:
-        """Move the VMs that have arrived since the plan, and return the intent with them."""
+        """Move away the VMs that have come to the node since the plan, and return the intent with
+        them added."""
         try:
             while latecomers := await find_latecomers(run, intent):
                 run.entry.note(Stage.PREPARING, "VMs have arrived", evacuees=tuple(latecomers))
@@ -278,7 +281,8 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
 
 
 async def _finish_after_standby(run: Run, intent: EvacuationIntent) -> None:
-    """Wait until the node is empty, remove the constraints, and report the result."""
+    """Wait until the node in standby is empty, remove the evacuation's location constraints, and
+    report the result."""
     outcomes = await follow_departures(run, intent)
     await clear_constraints(run, intent)
     close_and_report(run, intent, outcomes)

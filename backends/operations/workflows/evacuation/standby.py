@@ -40,11 +40,12 @@ IDLE_S = 60.0
 async def enter_standby(
     run: Run, intent: EvacuationIntent, check: Callable[[], None]
 ) -> EvacuationIntent:
-    """Put the node into standby, if that stops only guests whose stop was confirmed, and `check`
-    does not refuse. Otherwise give the evacuation up. Return it with the VMs to follow."""
+    """Put the node into standby, and return the intent with any newly arrived VMs added. Give the
+    evacuation up if the standby would stop a guest without consent, or if `check` refuses."""
     before, patience = run.cluster, Patience()
 
     def list_commands(cluster: Cluster) -> list[Command]:
+        """Run `check` and return the standby command, unless the node is already in standby."""
         nonlocal before
         node = cluster.node(intent.node)
         if node is None or node.standby:
@@ -86,8 +87,8 @@ def _list_latecomers(
 
 
 def _ignore_earlier_restart(cluster: Cluster, evacuee: Evacuee) -> Evacuee:
-    """Return the evacuee with a fresh operation history if it has restarted before the standby.
-    That restart is left to the closing check, which knows its cause."""
+    """Return the evacuee with its present operation history if its VM has restarted before the
+    standby, so that the standby is not blamed for that restart."""
     vm = cluster.vm(evacuee.vm)
     if vm is None or evacuee.reboot or not was_started(evacuee.calls, vm):
         return evacuee
@@ -102,6 +103,8 @@ async def follow_departures(run: Run, intent: EvacuationIntent) -> list[Outcome]
     outcomes = await asyncio.gather(*(run.supervisor.follow(run, claim) for claim in claims))
 
     def is_empty(cluster: Cluster) -> bool:
+        """Return whether the node is in standby, and has nothing left that Pacemaker can move or
+        stop. Report the stops that are awaited."""
         nonlocal said
         # A VM that made room for another may have come here before the standby.
         if not all(map(_is_immovable, list_vms_on(cluster, node))):
@@ -120,7 +123,8 @@ async def follow_departures(run: Run, intent: EvacuationIntent) -> list[Outcome]
 
 
 def _make_claim(intent: EvacuationIntent, evacuee: Evacuee) -> Claim:
-    """Return what the supervisor needs to follow this VM off the node."""
+    """Return what the supervisor needs to watch this VM leave the node: its target, its operation
+    history so far, and how to judge the outcome."""
     return Claim(
         vm=evacuee.vm,
         source=intent.node,
@@ -135,7 +139,8 @@ def _make_claim(intent: EvacuationIntent, evacuee: Evacuee) -> Claim:
 def _judge_departure(
     evacuee: Evacuee, node: str, cluster: Cluster, vm: VM, quiet_s: float
 ) -> MoveOutcome:
-    """Return how the VM has left the node, that it stays, or that it is under way."""
+    """Return the outcome so far of a VM's move off the node in standby, such as migrated, restarted
+    or under way. `quiet_s`: how long Pacemaker has been idle."""
     end = _read_move_outcome(cluster, evacuee, vm, node)
     if _is_immovable(vm):
         return MoveOutcome.CALLED_OFF if end is MoveOutcome.UNDERWAY else end
@@ -151,7 +156,8 @@ def _judge_departure(
 
 
 def _is_immovable(vm: VM) -> bool:
-    """Return whether Pacemaker leaves the VM where it is."""
+    """Return whether Pacemaker cannot move the VM: it is unmanaged, in maintenance mode, or
+    blocked."""
     return not vm.managed or vm.maintenance or vm.state is VMState.BLOCKED
 
 

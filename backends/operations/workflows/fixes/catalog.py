@@ -33,7 +33,8 @@ class VmFix(Struct, frozen=True):
 
     @property
     def when(self) -> When:
-        """Return when to apply it by default: now, unless it would restart the VM."""
+        """Return when to apply this fix by default: now, or at the VM's next stop if it would
+        restart the VM."""
         return When.AT_NEXT_STOP if self.restarts else When.NOW
 
 
@@ -59,8 +60,8 @@ def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
 
 
 def _sort_commands(commands: Collection[Command]) -> tuple[Command, ...]:
-    """Sort the removal of constraints last, because it may move the VM. The other changes may allow
-    live migration by then."""
+    """Sort a fix's commands so that location constraints are cleared last. That may move the VM,
+    which the other commands may have enabled to migrate live."""
     return tuple(sorted(commands, key=lambda command: command.meaning.verb is Verb.CLEAR))
 
 
@@ -85,7 +86,8 @@ def is_fully_stopped(cluster: Cluster, vm: VM) -> bool:
 
 
 def warn_of_pcs(commands: Sequence[Command]) -> tuple[str, ...]:
-    """Return a warning if the commands put a parameter on `migrate_to`."""
+    """Return a warning if the commands put a parameter on `migrate_to`, which pcs does not show and
+    may delete."""
     warning = (
         "pcs does not show parameters on migrate_to, and `pcs resource update VM op migrate_to …` "
         "deletes them. Run `vmferry fix VM` after that, or the next standby may reboot the guest"

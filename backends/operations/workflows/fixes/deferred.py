@@ -37,7 +37,7 @@ class DeferredFix(Struct, frozen=True):
 
 
 def waiting(journal: Journal, cluster: Cluster) -> tuple[DeferredFix, ...]:
-    """Return the fixes that wait on this cluster, the oldest first."""
+    """Return the fixes in the journal that wait for their VM's next stop, the oldest first."""
     return tuple(
         DeferredFix(intent.vm, intent.commands, intent.at, path)
         for path, intent in journal.unfinished(cluster)

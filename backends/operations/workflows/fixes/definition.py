@@ -51,7 +51,8 @@ class DefinitionUpdate(Struct, frozen=True):
 async def plan_update(
     backend: Backend, vm: VM, path: str, *, as_running: bool = False
 ) -> DefinitionUpdate:
-    """Ask the nodes, and plan the update. Raises `Refused` if that cannot be done safely.
+    """Plan to update the VM's config files and libvirt's definition to match its running guest.
+    Raises `Refused` if that cannot be done safely.
 
     `as_running`: also copy what may have been edited out of the file.
     """
@@ -103,7 +104,8 @@ async def plan_update(
 
 
 def _require_steady_guest(live_xml: str, name: str, node: str) -> Domain:
-    """Parse the running guest. Raises `Refused` if that fails, or its disks are about to change."""
+    """Parse the running guest's XML. Raises `Refused` if that fails, or if a block job is about to
+    change its disks."""
     guest = parse_domain(live_xml)
     if guest is None:
         raise Refused(f"libvirt on {node} did not describe {name}")
@@ -144,14 +146,16 @@ class _File(Struct, frozen=True):
 
 
 def _find_kept(guest: Domain, xml: str, evidence: Evidence) -> dict[Difference, Origin]:
-    """Return what the file lacks of the guest, and may lack on purpose."""
+    """Return the parts of the running guest that its config file lacks, and that somebody may have
+    removed from the file on purpose."""
     file = parse_domain(xml)
     origins = find_origins(guest, file, evidence) if file else {}
     return {each: side for each, side in origins.items() if each.lost and side is not Origin.GUEST}
 
 
 def _describe_kept(files: Mapping[str, _File], vm: VM, path: str) -> tuple[list[str], list[str]]:
-    """Describe the differences that stay: first those that may cost data, then the others."""
+    """Describe the differences between guest and config file that the update leaves alone. Return
+    those that may cost data, and the others."""
     advice = f"If it is not, run `vmferry fix {vm.id} --as-running`"
     may_cost_data = {}
     for file in files.values():
@@ -168,7 +172,8 @@ def _describe_kept(files: Mapping[str, _File], vm: VM, path: str) -> tuple[list[
 
 
 def _update_inactive(guest: Domain, xml: str, kept: Collection[Difference]) -> str:
-    """Update libvirt's definition, without what the file does not get either."""
+    """Return libvirt's inactive XML, updated to match the running guest except for the `kept`
+    differences."""
     definition, left_out = parse_domain(xml), {each.lost for each in kept}
     differences = compare(guest, definition) if definition else ()
     return update_definition(xml, guest.xml, [d for d in differences if d.lost in left_out])
@@ -205,7 +210,8 @@ def _diff(old: str, new: str, title: str) -> Iterator[str]:
 
 
 def _warn_of_later_drift(cluster: Cluster, vm: VM, guest: Domain, path: str) -> Iterator[str]:
-    """Yield the reasons for which the update may have to be repeated."""
+    """Yield warnings that the config file may need another update: a node is offline, or a snapshot
+    may be merged."""
     for node in cluster.nodes:
         if node.state in LOST and node.kind is not NodeKind.GUEST:
             yield f"{node.name} is offline: unless it shares {path}, fix {vm.id} again later"

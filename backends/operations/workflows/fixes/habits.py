@@ -24,8 +24,8 @@ _OF_ONE_GUEST = re.compile(r"--(xml|persistent-xml|dname|copy-storage|migrate-di
 
 
 def list_peers(cluster: Cluster, configuration: CibResources, vm: str = "") -> list[Resource]:
-    """Return the other VMs that are defined by a file. What an operation has set on one for a while
-    is no habit."""
+    """Return the other VMs whose settings can serve as a model: they have a config file, and no
+    temporary settings of an operation."""
     spared = {vm, *(record.resource for record in cluster.records)}
     return [r for r in configuration.resources.values() if r.config and r.id not in spared]
 
@@ -48,7 +48,7 @@ def usual_timeout(peers: Iterable[Resource], operation: str) -> str:
 
 
 def usual_options(peers: Iterable[Resource]) -> str | None:
-    """Return the `migrate_options` of those that migrate, unless they are about a guest's own
-    files."""
+    """Return the `migrate_options` that most VMs with `allow-migrate` share, unless they are
+    specific to one guest, like `--xml`."""
     options = majority([r.parameters.get("migrate_options") for r in peers if r.allow_migrate])
     return options if options and not _OF_ONE_GUEST.search(options) else None

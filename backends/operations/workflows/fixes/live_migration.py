@@ -67,7 +67,8 @@ class Fit(Struct, frozen=True):
 
     @property
     def has_obstacle(self) -> bool:
-        """Return whether something remains that prevents a live migration, or the update."""
+        """Return whether the VM cannot migrate live even after this fix, or its definition cannot
+        be updated."""
         return bool(self.obstacle or self.update.obstacle)
 
     @property
@@ -89,7 +90,8 @@ async def propose_fits(context: Context, vms: Sequence[str], *, as_running: bool
 
 
 async def _draft_part(context: Context, name: str, *, as_running: bool) -> Proposal[Fit]:
-    """Draft one fix of several. Of a skipped VM, the plan shows nothing but the refusal."""
+    """Draft the fix of one VM among several. If the VM is skipped, its refusal gets the whole
+    explanation, since the plan shows nothing else of it."""
     draft = await _draft_fit(context, name, as_running=as_running)
     plan = draft.plan
     if plan.is_needless:
@@ -136,7 +138,8 @@ async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -
 async def _plan_update(
     backend: Backend, vm: VM, path: str, report: Report, *, as_running: bool
 ) -> DefinitionUpdate:
-    """Plan an update if the doctor has found drift. An obstacle does not prevent the write."""
+    """Plan to update the VM's stored definitions if they differ from its running guest, or with
+    `as_running`. If that is impossible, return an empty update with the reason."""
     drift = [each.seen for each in report.affecting(vm.id) if each.code is Code.DRIFT]
     if not drift and not as_running:
         return DefinitionUpdate()
@@ -158,8 +161,8 @@ async def _plan_update(
 
 
 def _require_at_rest(cluster: Cluster, name: str) -> VM:
-    """Raise `Refused` unless the VM is idle: another operation's temporary settings would be
-    mistaken for the VM's own."""
+    """Return the VM. Raises `Refused` if it is orphaned, migrating, or has another operation's
+    temporary settings, which would be mistaken for its own."""
     vm = require_vm(cluster, name)
     if vm.orphan:
         raise Refused(f"{name} is no longer in the configuration")
@@ -194,7 +197,8 @@ def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
 async def _ask_scheduler(
     backend: Backend, vm: VM, edits: Sequence[Command], targets: Sequence[str]
 ) -> str | None:
-    """Return why a move would still restart the guest, if it would."""
+    """Simulate moves of the VM after these edits, and return why Pacemaker would still restart it
+    instead of migrating it; `None` if it would not."""
     able = [node.name for node in backend.cluster.nodes if node.can_host and node.name in targets]
     obstacle = None
     for node in able[:_MOST_TARGETS]:
@@ -237,7 +241,8 @@ async def _draft_from_plan(context: Context, plan: Fit, title: str, label: str) 
 
 
 def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
-    """Return a reason to refuse an operation that must never stop a guest, if there is one."""
+    """Return a refusal that names the guests which these actions would stop; `None` if they stop
+    none."""
     stopped = stopped_guests(cluster, actions)
     return f"Pacemaker would stop the guest of {all_of(stopped)}" if stopped else None
 
@@ -295,7 +300,8 @@ def _describe_result(plan: Fit) -> str:
 
 
 async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpdate) -> None:
-    """Send the confirmed commands, unless the guest or a file has changed since the plan."""
+    """Update the VM's config files and libvirt's definition as confirmed. Raises `WorkflowFailed`
+    if that fails, or if the guest or a file has changed since the plan."""
     try:
         vm = require_vm(run.cluster, intent.vm)
         now = await plan_update(run.backend, vm, update.path, as_running=update.as_running)

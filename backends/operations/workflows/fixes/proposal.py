@@ -104,7 +104,8 @@ def _draft_for_now(
 
 
 def _draft_for_next_stop(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
-    """Return the draft for fixes that wait, because they would stop these guests now."""
+    """Return the draft with its fixes deferred until each VM's next stop, because they would stop
+    these guests now."""
     several = len(draft.plan.fixes) > 1
     effects = [
         Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),

@@ -39,8 +39,8 @@ from backends.pacemaker.cib.edits import effective_commands
 
 
 async def is_permanently_stopped(backend: Backend, vm_id: str) -> bool:
-    """Return whether the VM is stopped and the scheduler would leave it so. Between a stop and a
-    start it would not. Raises what `Backend.simulate` raises."""
+    """Return whether the VM is stopped and the scheduler plans nothing for it, unlike in the middle
+    of a restart. Raises what `Backend.simulate` raises."""
     vm = backend.cluster.vm(vm_id)
     if vm is None or not is_fully_stopped(backend.cluster, vm):
         return False
@@ -103,7 +103,8 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
 
 
 async def _send_and_follow(run: Run, intent: FixIntent, command: Command) -> None:
-    """Send one command of a fix, and wait until Pacemaker has done what follows from it."""
+    """Send one command of a fix, and wait until the CIB shows it and Pacemaker has finished the
+    resulting actions."""
     backend, vm_id = run.backend, intent.vm
     summary = in_short(intent.commands)
     try:
@@ -148,7 +149,7 @@ async def _require_no_new_constraint(run: Run, intent: FixIntent, command: Comma
 
 
 def _make_intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
-    """Return what the journal keeps of a fix, with the constraints that it may remove."""
+    """Return what the journal keeps of a fix, with the bans and preferences that it may remove."""
     vm = require_vm(run.cluster, fix.vm)
     shown = (c for c in vm.constraints if c.kind is ConstraintKind.PREFER or c.id in run.bans)
     return FixIntent(
@@ -162,7 +163,8 @@ def _make_intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent
 
 
 def _defer(run: Run, fix: VmFix) -> None:
-    """Write the fix to the journal, unless the same one waits there already."""
+    """Save the fix in the journal for the VM's next stop, unless the same fix waits there
+    already."""
     intent = _make_intent(run, fix, When.AT_NEXT_STOP, reboot=False)
     known = (each for _, each in run.journal.unfinished(run.cluster) if isinstance(each, FixIntent))
     if all((each.when, each.commands) != (intent.when, intent.commands) for each in known):

@@ -115,7 +115,8 @@ def _is_fixable_fault(finding: Finding) -> bool:
 def _list_unfixed(
     context: CheckContext, findings: Iterable[Finding], planned: Collection[Command]
 ) -> list[Finding]:
-    """Return the findings that no part of the plan deals with."""
+    """Return the doctor's findings that neither the planned commands nor another part of the plan
+    deals with."""
     unfixed = []
     for finding in findings:
         if any(fix.command in planned for fix in finding.fixes):
@@ -147,7 +148,8 @@ def _list_harmless(fixes: Iterable[Fix], *, is_stopped: bool = False) -> list[Co
 
 
 def _add_missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]:
-    """Yield fixes that give migration operations without a timeout that of the other VMs."""
+    """Yield fixes that give `migrate_to` and `migrate_from` the other VMs' usual timeout, where
+    they have none."""
     for name in ("migrate_to", "migrate_from"):
         if "timeout" not in own.operations[name]:
             yield from set_operation(own, name, timeout=usual_timeout(peers, name))
@@ -186,7 +188,8 @@ def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: b
 
 
 def _find_decisive_fault(report: Report, vm: VM, targets: Sequence[str]) -> Finding | None:
-    """Return a lasting fault that would harm the guest, or else one if every target has some."""
+    """Return the doctor's finding that rules out live migration: a lasting fault that would harm
+    the guest, or else the first fault if every target has one."""
     faults = [each for each in report.affecting(vm.id) if each.hinders and not each.passes]
     # The disks come first: what else is missing may be on the same file system.
     faults.sort(key=lambda each: (each.cause is not None, each.topic is not Topic.STORAGE))

@@ -50,7 +50,8 @@ async def propose_balance(context: Context) -> MoveProposal | NoBalance:
 
 
 async def plan_balance(context: Context) -> tuple[list[Verdict], dict[str, NoBalance]]:
-    """Return the moves in the order in which to send them, and what keeps other VMs in place."""
+    """Return the moves that balance the nodes, in the order in which to send them, and why other
+    VMs cannot move."""
     planner = MovePlanner(context.backend)
     goal = _EvenLoad(context, planner)
     moves = await planner.plan(goal)
@@ -90,7 +91,8 @@ class _EvenLoad(Goal):
                 return self.placed
 
     async def preview(self, targets: Targets) -> dict[str, Verdict]:
-        """Return the verdict that each move will have in its turn."""
+        """Simulate each move, and return its verdict as it will be once the earlier moves have
+        freed memory."""
         waiting = find_waiting(self._cluster, targets)
         found = await self._planner.preview(targets)
         return {vm: _with_room(each) if vm in waiting else each for vm, each in found.items()}
@@ -116,8 +118,8 @@ class _EvenLoad(Goal):
         return None
 
     async def _drop_risky(self, sources: set[str | None]) -> None:
-        """Drop the migrations from these nodes that may fail or need throttling. A balance is not
-        worth either."""
+        """Remove from the candidates the migrations off these nodes that may fail or need
+        throttling, and note why."""
         context, unmeasured = self._context, sources - self._measured
         self._measured |= sources
         trips = []
@@ -144,8 +146,8 @@ class _EvenLoad(Goal):
 
 
 def _with_room(verdict: Verdict) -> Verdict:
-    """Return the verdict as it will be once the target has room. The queue judges each move again
-    before it begins."""
+    """Turn the verdict "no room" on a plain migration into "live", for a move whose target gets
+    free memory from earlier moves."""
     if verdict.kind is not VerdictKind.NO_ROOM or len(verdict.actions) > 1:
         return verdict
     return replace(verdict, kind=VerdictKind.LIVE, reasons=())

@@ -59,14 +59,15 @@ class Leftovers(Struct, frozen=True):
 
 
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
-    """Return all records of the abandoned operations that concern this resource."""
+    """Return all CIB records of temporary settings of those abandoned operations that involve this
+    resource."""
     runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
     return tuple(record for record in cluster.records if record.run in runs and record.is_abandoned)
 
 
 def require_no_record(cluster: Cluster, name: str) -> None:
-    """Raise `Refused` if this resource has a record. One that is not abandoned yet may still be
-    that of a vmferry that has just been killed."""
+    """Raise `Refused` if the CIB lists an operation's temporary settings on or for this
+    resource."""
     require_readable(cluster, name)
     if record := next((r for r in cluster.records if name in (r.resource, r.cause)), None):
         silence = span_text(ABANDONED_AFTER_S)
@@ -77,9 +78,9 @@ def require_no_record(cluster: Cluster, name: str) -> None:
 
 
 async def propose_clear(context: Context, name: str) -> AnyProposal:
-    """Propose to remove a VM's leftovers, or to recover the VM if an abandoned operation left it
-    blocked or in maintenance mode. Raises `Unknown`, and `Refused` while a move needs the
-    constraints or a record is unreadable."""
+    """Propose to remove a VM's leftover location constraints and temporary settings, or to recover
+    the VM if an abandoned operation left it blocked or in maintenance mode. Raises `Unknown`, and
+    `Refused` during a move or if vmferry's record in the CIB is unreadable."""
     cluster = context.backend.cluster
     require_readable(cluster, name)
     abandoned = find_abandoned(cluster, name)
@@ -93,13 +94,14 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
 
 
 async def propose_clears(context: Context, vms: Sequence[str]) -> Series:
-    """Propose to remove the leftovers of several VMs."""
+    """Propose to remove the leftover location constraints and temporary settings of several VMs."""
     texts = "Remove the constraints of {0}", "removing the constraints of {0}"
     return await complete(await draft_series(context, vms, _draft_without_recovery, *texts))
 
 
 async def _draft_without_recovery(context: Context, name: str) -> Proposal[Leftovers]:
-    """Draft the clear of one VM among several. Raises `Refused` if it needs none, or a recovery."""
+    """Draft the removal of leftover location constraints and settings for one VM among several.
+    Raises `Refused` if the VM has none, or has to be recovered first."""
     cluster = context.backend.cluster
     require_readable(cluster, name)
     _require_at_rest(context, name)
@@ -115,7 +117,8 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
 async def _draft_clear(
     context: Context, name: str, vm: VM | None, abandoned: tuple[Record, ...]
 ) -> Proposal[Leftovers]:
-    """Draft the removal of a resource's constraints, and of what these records have set."""
+    """Draft the removal of a resource's `cli-prefer` and `cli-ban` constraints, and of the
+    temporary settings of `abandoned` operations."""
     backend, cluster = context.backend, context.backend.cluster
     constraints = vm.constraints if vm else ()
     if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
@@ -157,7 +160,8 @@ async def _draft_clear(
 def _list_constraints_of_others(
     cluster: Cluster, name: str, abandoned: Sequence[Record]
 ) -> Iterator[Constraint]:
-    """Yield the constraints of the other VMs that these abandoned operations were moving."""
+    """Yield the bans and preferences of the other VMs that these abandoned operations were
+    moving."""
     for record in abandoned:
         other = cluster.vm(record.resource)
         if record.prefers and record.resource != name and other is not None:
@@ -165,19 +169,21 @@ def _list_constraints_of_others(
 
 
 def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
-    """Describe the constraints that a colleague has set since the removal."""
+    """Yield a complaint if the VM has a ban or preference again after it was cleared."""
     if (vm := cluster.vm(name)) is not None and vm.constraints:
         yield f"{name} has got a new constraint ({all_of(each.id for each in vm.constraints)})"
 
 
 def _is_left_guarded(cluster: Cluster, vm: VM) -> bool:
-    """Return whether the VM was left in maintenance mode by its own guard, not as a bystander."""
+    """Return whether the VM was left in a temporary maintenance mode that was set for its own sake,
+    and not for another resource's."""
     own = (each for each in cluster.records if each.resource == each.cause == vm.id)
     return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
 
 
 def needs_recovery(cluster: Cluster, record: Record) -> bool:
-    """Return whether the VM for whose sake this record was set is still blocked or guarded."""
+    """Return whether the VM for which these temporary settings were made is still blocked by a
+    failed migration, or left in maintenance mode."""
     vm = cluster.vm(record.cause)
     return vm is not None and (blocking_migration(vm) is not None or _is_left_guarded(cluster, vm))
 
@@ -185,8 +191,9 @@ def needs_recovery(cluster: Cluster, record: Record) -> bool:
 async def _choose_edits(
     backend: Backend, vm: VM | None, abandoned: Sequence[Record]
 ) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
-    """Return the edits and their predicted actions. The edits include constraints that the same
-    operations left on other VMs, if removing those causes no further action."""
+    """Return the edits that clear the VM's location constraints and abandoned settings, and
+    Pacemaker's predicted actions. The edits include constraints that the same operations left on
+    other VMs, if removing those causes no further action."""
     edits: list[Command] = []
     if vm is not None and vm.constraints:
         edits += clearing_all(vm)
@@ -206,7 +213,8 @@ async def _choose_edits(
 
 
 def _list_restores(records: Sequence[Record]) -> Iterator[Command]:
-    """Yield the edits that revert what was set on a resource for its own sake."""
+    """Yield the edits that restore the meta attributes which an operation has temporarily changed
+    on its own resource, such as a restart's `target-role`."""
     for record in records:
         for setting in record.settings:
             if setting.cause == record.resource:
@@ -237,7 +245,8 @@ def _require_at_rest(context: Context, name: str) -> None:
 
 
 def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
-    """Yield a line for each constraint of the VM, with when it was set and when it expires."""
+    """Yield a line for each ban or preference of the VM, with when it was set and when it
+    expires."""
     cluster = context.backend.cluster
     times = constraint_times(context.journal, cluster)
     for each in vm.constraints:
@@ -248,7 +257,7 @@ def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
 
 
 def _warn_of_deliberate(vm: VM) -> Iterator[str]:
-    """Yield warnings about the constraints that somebody may have set on purpose."""
+    """Yield warnings about the VM's bans and preferences that somebody may have set on purpose."""
     by_reason: dict[str, list[str]] = {}
     for constraint in vm.constraints:
         if (why := why_on_purpose(vm, constraint)) is not None:
@@ -258,8 +267,8 @@ def _warn_of_deliberate(vm: VM) -> Iterator[str]:
 
 
 async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
-    """Remove the leftovers. Raises `Refused` if the VM is migrating or about to, or if
-    more would happen than the plan showed."""
+    """Remove the VM's leftover location constraints and temporary settings, as confirmed. Raises
+    `Refused` if the VM is migrating or about to, or if more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
     if not (run.records or (vm and vm.constraints)):
         if proposal.work.adopted and all(each.resource != name for each in run.cluster.records):
@@ -308,18 +317,19 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
 
 
 async def _find_pending_move(backend: Backend, vm: VM) -> Action | None:
-    """Return the move that a constraint of this VM is about to cause. Such a constraint is no
-    leftover."""
+    """Return the move that Pacemaker is about to make to the node of the VM's `cli-prefer`
+    constraint, if any."""
     planned = [a for a in await backend.simulate(()) if a.resource == vm.id and not a.is_blocked]
     elsewhere = (a for a in planned if a.target not in (None, vm.node))
     return next((a for a in elsewhere if is_preferred_on(vm, a.target or "")), None)
 
 
 async def _finish_clear(run: Run, intent: ClearIntent) -> None:
-    """Finish an interrupted clear, unless that would stop a guest: the operator who confirmed the
-    stop may be gone."""
+    """Finish an interrupted removal of a VM's location constraints, unless that would stop a guest:
+    the operator who confirmed the stop may be gone."""
 
     def list_edits(cluster: Cluster) -> Sequence[Command]:
+        """Return the edits that remove the confirmed location constraints of the VM."""
         vm = cluster.vm(intent.vm)
         return clearing_only(vm, _list_confirmed(intent, vm)) if vm else ()
 
@@ -335,7 +345,7 @@ async def _finish_clear(run: Run, intent: ClearIntent) -> None:
 
 
 def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
-    """Return the constraints whose removal the operator has confirmed.
+    """Return the VM's bans and preferences whose removal the operator has confirmed.
 
     An old journal does not list them. If the VM has not moved since, a preference for its own node
     is older than the journal, because `crm_resource --move` refuses that node.
@@ -347,7 +357,8 @@ def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
 
 
 def _close_as_cleared(run: Run, intent: ClearIntent) -> None:
-    """Close the journal entry, and report any newer constraints that the VM keeps."""
+    """Close the journal entry, and report that the VM's location constraints are gone, or which
+    newer ones it keeps."""
     run.entry.close("cleared")
     name, vm = intent.vm, run.cluster.vm(intent.vm)
     text = f"{name} has no leftover constraints"

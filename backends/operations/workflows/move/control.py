@@ -57,11 +57,8 @@ class QueueControl:
         self._set_state(replace(self._state, paused=False))
 
     def expect_abort(self, vm: str) -> bool:
-        """Note that the operator aborts the move of this VM, and return whether others wait.
-
-        Those are paused, because nothing may begin before the VM is out of maintenance again. Call
-        `resume` then.
-        """
+        """Mark this VM's move as being aborted, and pause the queue if other moves wait. Return
+        whether this has paused it; if so, call `resume` once the VM is out of maintenance mode."""
         running = {item.vm: item for item in self._state.having(ItemState.RUNNING)}
         if vm not in running:
             if any(item.vm == vm and item.is_sent for item in self._state.ready):
@@ -75,7 +72,8 @@ class QueueControl:
         return True
 
     def abort_failed(self, vm: str) -> None:
-        """Note that the move of this VM goes on, and report it again. The others stay paused."""
+        """Note that the abort has failed, so that the progress of this VM's move is shown again.
+        The queue stays paused."""
         self._aborting.discard(vm)
 
     def stop(self) -> None:
@@ -132,7 +130,8 @@ class QueueControl:
         return any(item.vm == vm for item in ahead)
 
     def _show_progress(self, progress: Progress) -> None:
-        """Update the row of a running move. It also reports about VMs that it takes along."""
+        """Copy a progress report into the queue item of its VM, if that move is running and not
+        being aborted."""
         running = {item.vm for item in self._state.having(ItemState.RUNNING)}
         if progress.vm not in running - self._aborting:
             return
@@ -157,7 +156,8 @@ class QueueControl:
         self._update_item(item)
 
     def _update_item(self, item: QueueItem) -> None:
-        """Replace the item of its VM, and publish that without waking the queue."""
+        """Replace the queue item of the same VM, and publish the new state without waking the
+        queue."""
         self._state = self._state.with_item(item)
         self._publish()
 

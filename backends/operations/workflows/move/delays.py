@@ -31,7 +31,8 @@ class Patience:
         return self._end is not None and time.monotonic() >= self._end
 
     def announce(self, busy: GuestBusy) -> str:
-        """Return the report of a wait for this guest."""
+        """Return the message that vmferry waits for this busy guest. The first call starts the time
+        limit."""
         if self._end is None:
             self._end = time.monotonic() + WAIT_S
         return f"{busy.what}; waiting up to {span_text(WAIT_S)}"
@@ -65,8 +66,8 @@ def find_restart(cluster: Cluster, name: str) -> GuestBusy | None:
 
 
 async def is_still_busy(backend: Backend, item: QueueItem, busy: GuestBusy) -> bool:
-    """Return whether the guest that has postponed this move still restarts or has a job. It may be
-    one that moves along."""
+    """Return whether the guest for which this move was postponed is still restarting, or has a
+    libvirt job such as a backup."""
     if find_restart(backend.cluster, busy.vm) is not None:
         return True
     migration = Action(ActionKind.MIGRATE, busy.vm, target=item.move.node)
@@ -74,7 +75,8 @@ async def is_still_busy(backend: Backend, item: QueueItem, busy: GuestBusy) -> b
 
 
 async def find_job(backend: Backend, item: QueueItem) -> GuestBusy | None:
-    """Return the job that has made this move fail, if its VM is back in order."""
+    """Return the libvirt job, such as a backup, that explains this failed move, provided that the
+    VM runs normally on its source again."""
     vm = backend.cluster.vm(item.vm)
     if vm is None or vm.state is not VMState.RUNNING or vm.maintenance or vm.node != item.source:
         return None

@@ -22,10 +22,9 @@ def explain_failed_move(
     end: MoveOutcome,
     beside: Sequence[str] = (),
 ) -> WorkflowFailed:
-    """Return an error that says where the VM is, what became of its guest, and what to do next.
-
-    `before`: the cluster when the move was sent. `beside`: other VMs whose copies have failed.
-    """
+    """Return the error for a failed move, which says where the VM is, what became of its guest, and
+    what to do next. `before`: the cluster when the move was sent. `beside`: other VMs whose
+    migrations have failed."""
     vm = cluster.vm(intent.vm)
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
     # A fencing deletes the failed actions of its node, but not what is recorded.

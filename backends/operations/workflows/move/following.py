@@ -41,7 +41,8 @@ class Queue(Protocol):
     changed: asyncio.Event
 
     def still_wants(self, waiting: Sequence[str]) -> bool:
-        """Return whether these VMs are still to begin next, as they were sent."""
+        """Return whether these moves, which wait in the CIB, are still next in the queue and may
+        begin."""
 
     def on_begin(self, vm: str) -> None:
         """Note that the migration of this VM has begun."""
@@ -50,7 +51,7 @@ class Queue(Protocol):
         """Note that this VM has arrived on its target."""
 
     def on_recall(self, vm: str) -> None:
-        """Note that the waiting move of this VM was taken out of the CIB again."""
+        """Note that this VM's move was withdrawn from the CIB before its migration began."""
 
     async def on_failure(self, vm: str, error: VmferryError) -> None:
         """Note that the move of this VM has ended with an error."""
@@ -86,8 +87,8 @@ class SentMoves:
 
     @asynccontextmanager
     async def recalling_if_cancelled(self) -> AsyncIterator[None]:
-        """Send and follow within this context. After Ctrl-C no further copy begins, since nobody
-        would supervise it. Another Ctrl-C ends the wait for that."""
+        """Withdraw the moves that have not begun if the enclosed block is cancelled, as by Ctrl-C,
+        since nobody would supervise their migrations. A second Ctrl-C cuts that short."""
         try:
             yield
         except asyncio.CancelledError:
@@ -98,7 +99,8 @@ class SentMoves:
             await cancel(*filter(None, [self._recalling]), *self._followers.values())
 
     async def follow(self) -> None:
-        """Return when each move has ended or was recalled. Raises what `Run.change` raises."""
+        """Wait until each sent move has ended or been withdrawn, and remove their location
+        constraints. Raises what `Run.change` raises."""
         self._start_following(self._moves)
         if self._waiting:
             await self._watch_waiting()
@@ -126,12 +128,13 @@ class SentMoves:
             self._followers[vm].add_done_callback(lambda _: self._queue.changed.set())
 
     async def _follow_one(self, vm: str) -> None:
-        """Wait for the end of one move. Finish it at once if it went wrong, and otherwise leave it
-        to be cleared with the others."""
+        """Wait for the end of one move. If it went wrong, clean up at once; otherwise leave its
+        location constraint to be removed with those of the other moves."""
         move = self._moves[vm]
 
         def is_waiting(cluster: Cluster) -> bool:
-            """Return whether this move still waits for a free slot."""
+            """Return whether this move is in the CIB, but Pacemaker has not begun its migration
+            yet."""
             return vm in self._waiting and not recall.has_begun(cluster, move)
 
         try:
@@ -153,14 +156,15 @@ class SentMoves:
             self._announce_once(ended)
 
     def _announce_once(self, ended: EndedMove) -> None:
-        """Tell the operator and the queue of an arrival, unless they know of it."""
+        """Tell the operator and the queue that a VM has reached its target, unless that has been
+        done."""
         if ended.vm.id not in self._announced:
             self._announced.add(ended.vm.id)
             announce_arrival(ended)
             self._queue.on_arrival(ended.vm.id)
 
     async def _finish_one(self, ended: EndedMove) -> None:
-        """Remove the constraint of one move, and tell the queue how it has ended."""
+        """Remove the location constraint of one move, and tell the queue how the move has ended."""
         try:
             await finish_move(ended)
         except VmferryError as error:
@@ -179,7 +183,8 @@ class SentMoves:
         self._queue.changed.set()
 
     async def _watch_waiting(self) -> None:
-        """Return when all waiting moves have begun, or the rest has to be recalled."""
+        """Wait until Pacemaker has begun all migrations that wait in the CIB, or until the rest
+        must be withdrawn: the queue has changed, Pacemaker stalls, or they are no longer safe."""
         backend = self._run.backend
         asked_about = _read_inputs(backend.cluster)
         busy_at = time.monotonic()
@@ -204,7 +209,8 @@ class SentMoves:
                 await self._queue.changed.wait()
 
     def _may_keep_waiting(self, cluster: Cluster) -> bool:
-        """Return whether the waiting moves may stay in the CIB, or else have to be recalled."""
+        """Return whether the moves that have not begun may stay in the CIB: the queue still wants
+        them, they are still possible, and no earlier one has gone wrong."""
         if not self._queue.still_wants(self._waiting):
             return False
         for name in self._waiting:
@@ -217,7 +223,8 @@ class SentMoves:
         return not any(vm.maintenance or vm.failed or vm.state is VMState.BLOCKED for vm in begun)
 
     async def _recall(self) -> None:
-        """Give the waiting moves back to the queue. Any that has begun meanwhile stays held."""
+        """Withdraw the moves that have not begun from the CIB, and give them back to the queue. A
+        VM whose migration begins meanwhile stays in temporary maintenance mode."""
         await self._run.backend.wait_for_answer()
         await self._run.backend.catch_up()
         self._note_begun(self._run.cluster)
@@ -234,8 +241,8 @@ class SentMoves:
                 self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
 
     async def _recall_before_leaving(self) -> None:
-        """Take back the waiting moves of a cancelled operation. This uses no guard, whose probe
-        would wait for all other copies."""
+        """Withdraw the moves that have not begun when the operation is cancelled, within a time
+        limit. Let begun migrations go on, and report what could not be withdrawn."""
         tell = self._run.report
         moves = [self._moves[vm] for vm in self._waiting]
         self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
@@ -252,8 +259,8 @@ class SentMoves:
                     tell(note(vm, text))
 
     async def _withdraw(self, vms: Sequence[str]) -> None:
-        """Hold these VMs and remove their constraints. If that fails, treat their moves as begun,
-        so that each is followed by itself."""
+        """Remove the location constraints of these waiting moves, under temporary maintenance mode.
+        If that fails, treat the moves as begun, so that each is supervised by itself."""
         run = self._join_runs(vms).allowing(())
         moves = [self._moves[vm] for vm in vms]
         try:
@@ -270,7 +277,8 @@ class SentMoves:
     # The end
 
     async def _clear(self) -> None:
-        """Remove what the moves have set, in one write. If that is refused, each is tried alone."""
+        """Remove the location constraints and temporary settings of the finished and withdrawn
+        moves in one CIB write. If that is refused, try each move alone."""
         recalled = [replace(self._moves[vm], keep=False, removed=()) for vm in self._recalled]
         moves = [*(each.intent for each in self._arrived), *recalled]
         open_entries = [each.vm for each in moves if each.vm not in self._held]

@@ -40,7 +40,8 @@ class InPlace(Struct, frozen=True):
     """Whether they get `on-fail=block`."""
 
     def list_commands(self, cluster: Cluster) -> list[Command]:
-        """List the edits that are still missing. Raises `Refused` if one cannot be made."""
+        """Return the edits that give the VMs already on the target the requested `cli-prefer`
+        constraint or `on-fail=block`, where missing. Raises `Refused` if one cannot be made."""
         edits: list[Command] = []
         for name in self.vms:
             if self.keep:
@@ -50,7 +51,8 @@ class InPlace(Struct, frozen=True):
         return edits
 
     def describe(self, cluster: Cluster) -> list[Remark]:
-        """Return a line for the plan about each edit that is still missing."""
+        """Return a line for the plan about each setting that a VM already on the target still
+        gets."""
         return [Remark(f"vmferry will {each.purpose}") for each in self.list_commands(cluster)]
 
 
@@ -63,7 +65,8 @@ def rests_on(cluster: Cluster, name: str, node: str) -> bool:
 
 
 def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
-    """Return the edit that keeps the VM on its node, unless it has that. Raises `Refused`."""
+    """Return the edit that adds a lasting `cli-prefer` constraint for the VM's present node, unless
+    it has one. Raises `Refused`."""
     if not rests_on(cluster, vm.id, node):  # The preference would move it, and no plan says so.
         raise Refused(f"{vm.id} no longer runs on {node}", fix="repeat the command")
     if is_preferred_on(vm, node):
@@ -88,7 +91,8 @@ def _plan_protection(vm: VM) -> Sequence[Command]:
 
 
 async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPlace]:
-    """Propose the edits alone, for a move in which no VM has to move."""
+    """Propose to set only the `cli-prefer` constraint or `on-fail=block`, for a move whose VMs are
+    all on the target already."""
     cluster, names = context.backend.cluster, some_of(in_place.vms)
     edits = in_place.list_commands(cluster)
     actions = await predict_side_effects(context.backend, edits)
@@ -109,13 +113,15 @@ async def propose_in_place(context: Context, in_place: InPlace) -> Proposal[InPl
 
 
 async def _run_in_place(proposal: Proposal[InPlace], run: Run) -> None:
-    """Make the confirmed edits, and report that."""
+    """Set the confirmed `cli-prefer` constraint or `on-fail=block` on VMs that need not move, and
+    report that."""
     await set_in_place(run.allowing(proposal.stakes.stopped), proposal.plan)
     run.say(Stage.DONE, f"the settings of {some_of(proposal.plan.vms)} were changed")
 
 
 async def set_in_place(run: Run, in_place: InPlace) -> None:
-    """Make the missing edits. They are one write, so an interruption leaves nothing to finish."""
+    """Give the VMs that are already on the target their `cli-prefer` constraint or `on-fail=block`,
+    in one CIB write."""
     if edits := in_place.list_commands(run.cluster):
         await run.require_permission(edits)
         await run.change(in_place.list_commands, Stage.PREPARING)

@@ -34,7 +34,8 @@ class Goal(ABC):
 
     @abstractmethod
     async def place(self, is_allowed: IsAllowed) -> Targets:
-        """Choose among the allowed targets. If two moves conflict, the earlier one wins."""
+        """Choose an allowed target node for each VM that is to move. If two moves conflict, the
+        earlier one wins."""
 
     async def reject_each(self, targets: Targets) -> Mapping[str, str]:
         """Return the VMs whose moves are unsuitable by themselves, and why."""
@@ -85,8 +86,9 @@ class MovePlanner:
         self._actions: dict[frozenset[tuple[str, str]], tuple[Action, ...]] = {}
 
     async def plan(self, goal: Goal, trusted: Targets | None = None) -> AcceptedMoves:
-        """Return moves that the goal and the scheduler accept together. `trusted`: moves that are
-        still considered when the search is cut short."""
+        """Let the goal choose targets, simulate them, and repeat without the rejected moves until
+        all are accepted. `trusted`: moves that are still considered when the search is cut
+        short."""
         rejected: dict[tuple[str, str], str] = {}
         passed = set(trusted.items() if trusted else ())
         rounds = 0
@@ -110,7 +112,7 @@ class MovePlanner:
         return AcceptedMoves(ordered, await self.predict(targets), staying)
 
     async def preview(self, targets: Targets) -> dict[str, Verdict]:
-        """Return the verdict on each move by itself. Moves to one node share a request."""
+        """Simulate each move by itself, and return the verdicts by VM. Results are cached."""
         unknown: dict[str, list[str]] = {}
         for vm, node in targets.items():
             if (vm, node) not in self._verdicts:
@@ -131,14 +133,16 @@ class MovePlanner:
         return self._actions[key]
 
     async def _reject_together(self, goal: Goal, targets: Targets) -> dict[str, str]:
-        """Return the VMs whose moves do not go with the others, and why."""
+        """Simulate all moves together, and return the VMs whose moves cause an objection or would
+        not happen, each with the reason."""
         actions = await self.predict(targets)
         if goal.why_not_together(targets, actions) is not None:
             return await self._bisect(goal, targets)
         return dict.fromkeys(_list_unmoved(targets, actions), _NOT_AS_PLANNED)
 
     async def _bisect(self, goal: Goal, targets: Targets) -> dict[str, str]:
-        """Find the moves that cause an objection. The scheduler's actions do not name a cause."""
+        """Find by bisection the moves to which the goal objects, and return the reason by VM. The
+        scheduler's actions do not name a cause."""
         accepted: dict[str, str] = {}
 
         async def accept_or_split(vms: Sequence[str]) -> dict[str, str]:

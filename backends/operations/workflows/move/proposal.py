@@ -62,7 +62,7 @@ class MoveOptions(Struct, frozen=True):
     in_place: InPlace = field(default_factory=InPlace)
 
     def keeps(self, vm: str) -> bool:
-        """Return whether the constraint of this VM's move stays afterwards."""
+        """Return whether the location constraint of this VM's move stays afterwards."""
         return self.keep and (vm in self.only or not self.only)
 
 
@@ -152,8 +152,9 @@ async def _propose_harmless_part(
 async def _apply_edits(
     context: Context, verdicts: Sequence[Verdict], edits: PlanEdits, options: MoveOptions
 ) -> list[Verdict]:
-    """Ask the scheduler again about each verdict that the edits change. VMs that keep their
-    constraints get another verdict than those that do not."""
+    """Apply the operator's edits of the plan (VMs left out, other targets), and return the
+    verdicts, simulated again where they change. VMs that keep their location constraints are judged
+    apart from those that do not."""
 
     async def judge(vms: Sequence[str], node: str) -> Verdict:
         """Ask the scheduler for its verdict on moving these VMs to the node."""
@@ -179,7 +180,8 @@ async def _apply_edits(
 
 
 async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) -> MoveProposal:
-    """Make a complete proposal of these moves. `blank` has what does not depend on them."""
+    """Fill the `blank` proposal in with these moves, run the common checks, and add the steps and
+    the button's label."""
     context, options = blank.context, blank.plan
     if not verdicts:
         return await complete(replace(blank, refusal="no VM is left to move"))
@@ -209,8 +211,8 @@ def _choose_label(proposal: MoveProposal) -> str:
 
 
 def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[str]) -> MoveProposal:
-    """Fill a blank proposal in with these moves. If one is refused, the draft is. `tied`: the VMs
-    that must not migrate at the same time as others."""
+    """Fill a blank proposal in with these moves. One refused move refuses the whole proposal.
+    `tied`: the VMs that must not migrate at the same time as others."""
     cluster = blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
@@ -232,7 +234,8 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
 
 
 def _draft_table(blank: MoveProposal, targets: Mapping[str, str]) -> VmTable:
-    """Adapt the blank proposal's table to these targets."""
+    """Return the proposal's table of VMs without outdated "stays" rows, and with the VMs noted for
+    which earlier moves free memory."""
     # A row that says that a VM stays is outdated once the operator has given the VM a target.
     rows = tuple(row for row in blank.table.rows if row.target or row.vm not in targets)
     freed_nodes = {node for vm, node in targets.items() if vm in blank.plan.waiting}
@@ -243,7 +246,8 @@ def _draft_table(blank: MoveProposal, targets: Mapping[str, str]) -> VmTable:
 def _add_commands(
     draft: MoveProposal, vms: Sequence[VM], targets: Mapping[str, str], tied: Collection[str]
 ) -> MoveProposal:
-    """Add the commands of the moves to a draft, and the warnings about their constraints."""
+    """Add the commands of the moves to a draft, and the warnings about their location
+    constraints."""
     cluster, options = draft.context.backend.cluster, draft.plan
     protected: tuple[str, ...] = ()
     preparations: list[Command] = []

@@ -50,7 +50,8 @@ SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
 
 
 def within(run: Run) -> SafePath:
-    """Return the `SafePath` for moves that are part of an operation that has already begun."""
+    """Return a context factory that lets a queue make its moves in this existing `Run`, instead of
+    opening its own."""
     return lambda report: nullcontext(replace(run, report=report))
 
 
@@ -122,7 +123,8 @@ class MoveQueue(QueueControl):
             report(Progress("", Stage.DONE, text))
 
     def _require_none_refused(self) -> None:
-        """Raise the first refusal. The others have been reported as notes."""
+        """Raise the first refusal if any move of the queue was refused, as `WorkflowFailed` if
+        other VMs have moved."""
         if not self._refusals:
             return
         first = self._refusals[0]
@@ -131,7 +133,8 @@ class MoveQueue(QueueControl):
         raise first
 
     async def _run_waves(self, run: Run, path: SafePath) -> None:
-        """Carry out moves until the next one was confirmed separately."""
+        """Carry out the queued moves that were confirmed together (`path`), one CIB write after the
+        other. Raises the error that has stopped the queue."""
         try:
             while not self._has_nothing_to_begin:
                 self.changed.clear()
@@ -151,11 +154,13 @@ class MoveQueue(QueueControl):
             raise self._error
 
     def _list_ready(self, path: SafePath) -> list[QueueItem]:
-        """Return the next moves, as far as they were confirmed together."""
+        """Return the ready moves at the front of the queue that belong to this confirmation
+        (`path`)."""
         return [*takewhile(lambda item: self._paths[item.vm] is path, self._state.ready)]
 
     async def _wait_for_postponed(self, run: Run) -> None:
-        """Ask once about each postponed move, and rest if none can begin."""
+        """Check whether the guests of the postponed moves are still busy. Make each move ready if
+        not, or skip it after the time limit. Sleep a while if no move can begin."""
         for item in self._state.having(ItemState.QUEUED):
             if not item.is_postponed or not self._is_due(item):
                 continue
@@ -176,7 +181,8 @@ class MoveQueue(QueueControl):
                 await asyncio.wait_for(self.changed.wait(), ASK_EVERY_S)
 
     def _requeue_unsent(self) -> None:
-        """Return the moves to the queue whose write was not made."""
+        """Mark the moves that are shown as running as queued again, because they were not written
+        to the CIB."""
         for item in self._state.having(ItemState.RUNNING):
             self._update_item(replace(item, state=ItemState.QUEUED, text=""))
         self._unmark_sent()
@@ -190,7 +196,8 @@ class MoveQueue(QueueControl):
                 self.on_recall(item.vm)
 
     def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
-        """Put back a wave that was not sent, and postpone or drop the move that was refused."""
+        """Put the moves of a refused CIB write back into the queue. Postpone or skip the move that
+        caused the refusal, or stop the queue if no single move did."""
         self._requeue_unsent()
         waiting = [item.vm for item in wave if self._is_pending(item.vm)]
         if not waiting:
@@ -239,8 +246,8 @@ class MoveQueue(QueueControl):
             self._unmark_sent()
 
     async def _prepare_wave(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
-        """Wait until the next write may be made, and return its plans. Return `None` if the queue
-        no longer wants these moves by then."""
+        """Wait until no migration runs, and plan the moves of the next CIB write. Return `None` if
+        the queue no longer wants these moves by then."""
         first = items[0]
         wave = await self._plan_during_guest_check(run, items)
         if wave is None and not self._is_held_up:
@@ -266,13 +273,14 @@ class MoveQueue(QueueControl):
         return replace(wave, plans=wanted)
 
     def _may_begin_next(self, vms: Sequence[str]) -> bool:
-        """Return whether these VMs are still at the front of a queue that is not held up."""
+        """Return whether these VMs are still at the front of the queue, and it is neither paused
+        nor stopped."""
         ahead = self._state.having(ItemState.RUNNING) + self._state.ready
         return {item.vm for item in ahead[: len(vms)]} == {*vms} and not self._is_held_up
 
     async def _plan_during_guest_check(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
-        """Plan the next wave while the guests of the last are checked, and wait for that check.
-        Return `None` unless there are plans for the present state."""
+        """Plan the next moves while the guests that have just moved are checked, and wait for that
+        check. Return `None` if no plan was made, or the CIB has changed since."""
         wave = None
         is_checking = self._guest_check is not None and not self._guest_check.done()
         if is_checking and has_no_migration(run.cluster):
@@ -286,14 +294,15 @@ class MoveQueue(QueueControl):
         return wave
 
     async def _finish_guest_check(self, check: AsyncExitStack) -> None:
-        """Complete the check of a wave's guests, and stop the queue if it fails."""
+        """Complete the check that the last moves have harmed no guest, and stop the queue if it
+        fails."""
         try:
             await check.aclose()
         except VmferryError as error:
             self._fail_check(error)
 
     async def _wait_for_guest_check(self) -> None:
-        """Wait until the guests of the previous wave have been checked."""
+        """Wait for the background check that the previous moves have harmed no guest."""
         if self._guest_check is not None:
             await self._guest_check
 
@@ -303,8 +312,8 @@ class MoveQueue(QueueControl):
         self._halt("the check of the guests has failed")
 
     async def _move(self, run: Run, wave: Wave) -> None:
-        """Carry out one write, and begin the check of its guests. After the last write, that is the
-        closing check of the operation."""
+        """Carry out the moves of one CIB write, and start a background check that no guest was
+        harmed. The last moves are left to the operation's closing check."""
         ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
         is_last_write = len(wave.plans) == len(ahead) and not wave.turns
         if is_last_write:
@@ -322,7 +331,7 @@ class MoveQueue(QueueControl):
             self._guest_check = asyncio.create_task(self._finish_guest_check(stack.pop_all()))
 
     async def _send_and_follow(self, run: Run, wave: Wave) -> None:
-        """Journal the moves of a wave, send them in one write, and follow them to their end."""
+        """Journal these moves, send them in one CIB write, and wait until they have ended."""
         if not all(map(self._is_pending, wave.vms)):
             self._requeue_unsent()
             return
@@ -346,8 +355,8 @@ class MoveQueue(QueueControl):
                     await sent.follow()
 
     async def _try_to_send(self, run: Run, wave: Wave, items: Sequence[QueueItem]) -> bool:
-        """Make the write of a wave. Return `False` if somebody was faster, and the moves have to be
-        planned again."""
+        """Send these moves in one CIB write. Return `False` and queue them again if the cluster has
+        changed so that they need a new plan."""
         try:
             await send_moves(run, wave.plans, wave.turns, permanent=items[0].move.permanent)
         except (Refused, Unknown) as error:
@@ -360,8 +369,8 @@ class MoveQueue(QueueControl):
         return True
 
     async def _wait_for_companions(self, run: Run) -> bool:
-        """Let the VMs that had to move along be rescued, and return whether any was. Stop the queue
-        if one did not arrive."""
+        """Recover the VMs that had to move along, as by a colocation, and whose migrations have
+        failed. Return whether any needed that. Stop the queue if one did not arrive."""
         is_due = run.safeguards.tied and self._state.having(ItemState.DONE)
         if self._state.stopped is not None or not is_due:
             return False
@@ -375,7 +384,8 @@ class MoveQueue(QueueControl):
     # For `SentMoves`
 
     def still_wants(self, waiting: Sequence[str]) -> bool:
-        """Return whether these VMs are still to begin next, as they were sent."""
+        """Return whether these moves, which wait in the CIB, are still next in the queue, and the
+        queue is not paused, stopped or given another limit."""
         if self._is_held_up or self._state.limit != self._as_sent.limit:
             return False
         return [item.vm for item in self._state.ready[: len(waiting)]] == [*waiting]
@@ -394,7 +404,7 @@ class MoveQueue(QueueControl):
         self._end_item(vm, ItemState.DONE, "")
 
     def on_recall(self, vm: str) -> None:
-        """Note that the waiting move of this VM was taken out of the CIB again."""
+        """Note that this VM's move was withdrawn from the CIB before its migration began."""
         if self._is_pending(vm):
             self._update_item(replace(self._state.item(vm), is_sent=False))
         if self._state.stopped is not None:
@@ -420,7 +430,8 @@ class MoveQueue(QueueControl):
         return await plan_wave(run, wave, self._state, self._is_due, self._advised)
 
     def _is_due(self, item: QueueItem) -> bool:
-        """Return whether the move still applies. If not, skip it."""
+        """Return whether a queued move still applies. Skip it if its VM was deleted, stopped or
+        moved meanwhile."""
         if not self._is_pending(item.vm):
             return False
         if (why := why_obsolete(self._backend.cluster, item)) is not None:

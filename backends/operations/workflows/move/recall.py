@@ -58,7 +58,8 @@ def has_begun(cluster: Cluster, move: MoveIntent) -> bool:
 
 
 def is_still_possible(cluster: Cluster, move: MoveIntent) -> bool:
-    """Return whether the state shows nothing against a waiting move."""
+    """Return whether a move that waits in the CIB is still safe: the VM can migrate live and has
+    `on-fail=block`, libvirt is up, and the target can take it."""
     vm = cluster.vm(move.vm)
     if vm is None or not _is_waiting(vm, move) or not vm.blocks_on_failure:
         return False
@@ -80,8 +81,9 @@ async def are_still_live(backend: Backend, moves: Collection[MoveIntent]) -> boo
 
 
 def needs_hold(cluster: Cluster, move: MoveIntent) -> bool:
-    """Return whether only this move would take the VM off its node. If the node is lost or in
-    standby, a hold would prevent the failover, or let the storage stop below the guest."""
+    """Return whether the VM needs temporary maintenance mode while its waiting move is withdrawn.
+    It gets none if its node is lost or in standby: that would prevent the failover, or let the
+    storage stop below the guest."""
     vm, source = cluster.vm(move.vm), cluster.node(move.source or "")
     if vm is None or source is None:
         return False
@@ -89,15 +91,17 @@ def needs_hold(cluster: Cluster, move: MoveIntent) -> bool:
 
 
 def _is_waiting(vm: VM, move: MoveIntent) -> bool:
-    """Return whether the VM is managed, runs on its source, and has the constraint of this move."""
+    """Return whether the VM is managed, runs on its source, and has this move's location
+    constraint."""
     if vm.maintenance or not vm.managed or vm.is_disabled or vm.missing:
         return False
     return vm.state in _ACTIVE and vm.node == move.source and is_preferred_on(vm, move.target)
 
 
 async def hold_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
-    """Keep these moves from beginning. Afterwards the state shows those that were faster.
-    `run`: with their entries. Raises what `Run.during_copy` raises."""
+    """Put the VMs into temporary maintenance mode so that their migrations do not begin, and
+    refresh the state to show any that already has. `run` has the moves' journal entries. Raises
+    what `Run.during_copy` raises."""
     why = ", so that its migration does not begin"
     holds = [resource_commands.hold(each.vm, each.vm, why) for each in moves]
     await run.during_copy(lambda _: holds, Stage.GUARDING)
@@ -106,45 +110,48 @@ async def hold_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
 
 
 async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
-    """Remove the constraints of held moves, and end their holds in the same write. Raises `Refused`
-    if that would harm a guest, and what `Run.after_copy` raises."""
+    """Remove the location constraints of the moves that have not begun, and end their VMs'
+    temporary maintenance mode in the same CIB write. Raises `Refused` if that would harm a guest,
+    and what `Run.after_copy` raises."""
 
     def list_unbegun() -> list[MoveIntent]:
         """Return the moves whose migrations have not begun."""
         return [each for each in moves if not has_begun(run.cluster, each)]
 
     def list_holds() -> list[Hold]:
-        """Return the holds of the moves that have not begun."""
+        """Return the temporary maintenance modes of the VMs whose migrations have not begun."""
         names = {each.vm for each in list_unbegun()}
         return list_held(record for record in run.records if record.resource in names)
 
     def list_clearing() -> list[Command]:
-        """Return the removals of the constraints of the moves that have not begun."""
+        """Return the removals of the location constraints of the moves that have not begun."""
         edits = []
         for each in list_unbegun():
             edits += clearing_own(require_vm(run.cluster, each.vm), each.target, ())
         return edits
 
     def list_edits(_: Cluster) -> list[Command]:
-        """Return the one write that ends the holds and removes the constraints."""
+        """Return the one CIB write that ends the temporary maintenance modes, and removes the
+        moves' location constraints."""
         return [*(hold.end for hold in list_holds()), *list_clearing()]
 
     async def require_harmless() -> Sequence[Action]:
-        """Return what Pacemaker does after the write. Raises `Refused` if that harms a guest."""
+        """Return what Pacemaker does once the moves are withdrawn and the maintenance modes end.
+        Raises `Refused` if that harms a guest."""
         return await run.require_release(list_holds(), edits=list_clearing())
 
     await run.after_copy(list_edits, Stage.RELEASING, check=require_harmless)
 
 
 async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
-    """End the holds of copies that have begun, and let them arrive. This is for an operation that
-    cannot stay for a guard. Raises like `release_waiting`."""
+    """End the temporary maintenance mode of the VMs whose migrations began before a cancelled
+    operation could withdraw them, so that they finish. Raises like `release_waiting`."""
     names = {each.vm for each in moves}
     holds = list_held(record for record in run.records if record.resource in names)
     ends = [hold.end for hold in holds]
 
     async def require_harmless() -> None:
-        """Raise `Refused` if the end of the holds would harm a guest."""
+        """Raise `Refused` if ending the temporary maintenance modes would harm a guest."""
         # The nodes are not asked whether it can migrate: the guest may have left already.
         actions = await predict_side_effects(run.backend, ends, at_once=True)
         verdict = judge_release(Release(holds), run.cluster, Evidence(actions))
@@ -156,7 +163,8 @@ async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
 
 
 def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterator[tuple[str, str]]:
-    """Yield each VM for which a recall was cut short, with what the operator has to know."""
+    """Yield each VM whose move was not fully withdrawn, with a warning that it stays in maintenance
+    mode or will still migrate."""
     for move in moves:
         vm = cluster.vm(move.vm)
         if vm is not None and vm.own_maintenance == resource_commands.HELD:

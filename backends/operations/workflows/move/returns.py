@@ -35,7 +35,8 @@ class Returns(Struct, frozen=True):
 
 
 async def plan_returns(context: Context, homes: Targets) -> Returns:
-    """Choose the VMs that can migrate home live, fit there together, and then stay."""
+    """Choose the VMs that can migrate live to their former nodes, fit there together, and would
+    stay there. Say why the others do not return."""
     planner = MovePlanner(context.backend)
     verdicts = await planner.preview(homes)
     staying, edited, candidates = {}, {}, {}
@@ -64,7 +65,8 @@ class _Return(Goal):
         self._verdicts = verdicts
 
     async def place(self, is_allowed: IsAllowed) -> Targets:
-        """Return the homes of the VMs that fit there, with the VMs that they take along."""
+        """Return the former node of each VM that fits into its memory, counting the VMs that would
+        move along."""
         homes = {vm: each.node for vm, each in self._verdicts.items() if is_allowed(vm, each.node)}
         demands = []
         for names in group_vms(map(self._list_arriving, homes)):
@@ -78,14 +80,15 @@ class _Return(Goal):
         return why_harmful(self._cluster, actions)
 
     def _list_arriving(self, vm: str) -> list[str]:
-        """Return this VM, and those that its move takes along."""
+        """Return this VM, and the VMs that Pacemaker would move to the same node with it."""
         verdict = self._verdicts[vm]
         arriving = (each.resource for each in verdict.actions if each.target == verdict.node)
         return [name for name in arriving if self._cluster.vm(name)]
 
 
 def _why_unsuitable(context: Context, verdict: Verdict) -> str | None:
-    """Return why a VM should not go home: its move is not live, or would not last."""
+    """Return why a VM should not go back to its former node: the move is not live, or Pacemaker
+    would move it away again."""
     advised = advise(context, verdict)
     is_live = verdict.kind.is_live and advised.kind is verdict.kind
     if is_live and not verdict.reboots and not verdict.returns_to:

@@ -55,21 +55,22 @@ class EndedMove(Struct, frozen=True):
 
     @property
     def is_as_planned(self) -> bool:
-        """Return whether the VM has arrived live, and needed no rescue."""
+        """Return whether the VM has migrated live to its target, as planned and without a
+        failure."""
         has_moved = self.outcome.end is MoveOutcome.MOVED and self.vm.node == self.intent.target
         return has_moved and self.outcome.failure is None and not self.intent.reboot
 
     def without_blame(self) -> EndedMove:
-        """Return a copy that does not blame a colleague, for a guard that this operation has
-        caused."""
+        """Return this move with the outcome `ENDANGERED` instead of `DISTURBED`, which would blame
+        a colleague for what vmferry's own withdrawal of the move has caused."""
         if self.outcome.end is not MoveOutcome.DISTURBED:
             return self
         return replace(self, outcome=replace(self.outcome, end=MoveOutcome.ENDANGERED))
 
 
 async def complete_migration(run: Run, intent: MoveIntent) -> None:
-    """Follow a move that was sent, verify its result, remove its constraint, and close its journal
-    run.entry.
+    """Wait for the end of a move that was sent, verify its result, remove its location constraint,
+    and close its journal entry.
 
     The removal may stop the guests that `run` allows. A later run stops none, since whoever
     confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
@@ -82,7 +83,8 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
 async def follow_move(
     run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool] = lambda _: False
 ) -> EndedMove:
-    """Wait for the end of a move. It has none while it `is_waiting`. Raises `WorkflowFailed`."""
+    """Supervise a sent move until it ends, and return its outcome. It counts as under way while
+    `is_waiting` says that it is queued behind other migrations. Raises `WorkflowFailed`."""
     before = run.cluster
     outcome = await run.supervisor.follow(run, _make_claim(run, intent, is_waiting))
     vm = require_vm(run.cluster, intent.vm)
@@ -92,8 +94,8 @@ async def follow_move(
 
 
 async def finish_move(ended: EndedMove) -> None:
-    """Remove the constraint, and close the entry. Raises `WorkflowFailed` unless the move has
-    ended as it was confirmed."""
+    """Remove an ended move's location constraint and close its journal entry, unless the VM is
+    blocked. Raises `WorkflowFailed` unless the move has ended as it was confirmed."""
     run, intent, outcome = ended.run, ended.intent, ended.outcome
     end, vm = outcome.end, ended.vm
     if end is MoveOutcome.IGNORED and run.cluster.migration(vm.id) is not None:
@@ -114,7 +116,8 @@ async def finish_move(ended: EndedMove) -> None:
 
 
 async def _clear_and_close(ended: EndedMove) -> None:
-    """Finish a move whose VM is neither guarded nor blocked. Raises like `finish_move`."""
+    """Remove a move's location constraint and close its journal entry, for a VM that needs no
+    recovery. Raises like `finish_move`."""
     run, intent, outcome = ended.run, ended.intent, ended.outcome
     end, vm = outcome.end, ended.vm
     expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
@@ -147,7 +150,8 @@ def announce_arrival(ended: EndedMove) -> None:
 
 
 def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool]) -> Claim:
-    """Return what the supervisor needs to follow this move, and to tell when it has ended."""
+    """Return what the supervisor needs to watch this move: its nodes, the VM's operation history so
+    far, and how to judge the outcome."""
 
     def judge(cluster: Cluster, vm: VM, quiet_s: float) -> MoveOutcome:
         """Return how far the move has come, after `quiet_s` in which Pacemaker did nothing."""
@@ -176,15 +180,17 @@ def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bo
 
 
 async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
-    """Remove the constraints, the holds and the protection in one write. If a constraint is to
-    stay, only the holds of its move end now. Raises `Refused`."""
+    """Remove the moves' location constraints and temporary settings, such as `on-fail=block` and
+    the maintenance mode of dependent resources, in one CIB write. A move with `keep` leaves its
+    constraint, and the settings on its own VM. Raises `Refused`."""
     names = {each.vm for each in moves}
     kept = {each.vm for each in moves if each.keep}
     # The first releases did not record which constraints a move may remove.
     is_old = any(entry.intent.run is None for entry in run.entries)
 
     def list_edits(cluster: Cluster) -> list[Command]:
-        """Return the removals of the constraints that are not meant to stay."""
+        """Return the removals of the moves' location constraints, except those that are meant to
+        stay."""
         edits = []
         for move in moves:
             vm = cluster.vm(move.vm)
@@ -198,7 +204,8 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
         return [each for each in run.records if each.cause in names and each.resource not in kept]
 
     async def require_to_stay() -> None:
-        """Refuse another migration after a failed one: it may restart the guest again."""
+        """Raise `Refused` if removing a failed move's location constraint would cause another
+        migration, which may restart the guest."""
         edits = list_edits(run.cluster) if has_failed else []
         if not edits:
             return
@@ -223,7 +230,8 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
 
 
 def _list_failed_ahead(run: Run, cluster: Cluster, vm: VM) -> list[str]:
-    """Return the companions whose copies have failed before the turn of this VM."""
+    """Return the VMs that were ordered to migrate before this one, and are blocked by a failed
+    migration."""
     ahead = filter(None, map(cluster.vm, run.safeguards.ahead_of(vm.id)))
     return [each.id for each in ahead if blocking_migration(each)]
 

@@ -49,10 +49,12 @@ def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> M
 async def send_moves(
     run: Run, plans: Sequence[Plan], turns: Mapping[str, str], *, permanent: bool
 ) -> None:
-    """Send these moves in one write, once no other migration is running. `run`: with an entry for
-    each. `turns`: see `Wave`. `permanent`: their constraints stay after the operation.
+    """Set the location constraints of these moves in one CIB write, once no other migration is
+    running.
 
-    Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
+    `run` has a journal entry for each move. `turns`: for each VM that waits, the VM that migrates
+    before it. `permanent`: the constraints stay after the operation. Raises `Refused`, and closes
+    the entries, if the moves are no longer what was confirmed.
     """
     targets = {vm: plan.node for plan in plans for vm in plan.vms}
     verdicts = [plan.verdict for plan in plans]
@@ -98,7 +100,8 @@ def _with_confirmed_risks(run: Run, verdicts: Sequence[Verdict], moved: Collecti
 
 
 async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]) -> None:
-    """Raise `GuestBusy` for a VM that would move along, unless its failure was confirmed."""
+    """Raise `GuestBusy` if a VM that would move along, as by a colocation, has a libvirt job such
+    as a backup, unless the operator has accepted its failure."""
     for verdict in verdicts:
         known = {*verdict.vms, *verdict.expected_failures}
         along = [action for action in verdict.actions if action.resource not in known]
@@ -188,7 +191,8 @@ def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
-    """Plan again if the cluster has changed. Raises `Refused` if a verdict has become worse."""
+    """Simulate the moves again if the CIB has changed since their plans. Raises `Refused` if one
+    would now end worse, or if they can no longer run in parallel."""
     if all(plan.verdict.version == backend.cluster.version for plan in plans):
         return
     for plan in plans:

@@ -45,7 +45,7 @@ class Wave(Struct, frozen=True):
 
     @property
     def vms(self) -> list[str]:
-        """Return the VMs that this wave moves, in the order of its plans."""
+        """Return the VMs that this CIB write moves, in the order of their plans."""
         return [vm for plan in self.plans for vm in plan.vms]
 
 
@@ -56,8 +56,8 @@ async def plan_wave(
     is_due: Callable[[QueueItem], bool],
     advised: Advice | None,
 ) -> Wave:
-    """Plan the next write, from the first of these moves on. Raises the reason if the first cannot
-    begin."""
+    """Plan as many moves from the front of the queue as can share the next CIB write. Raises the
+    refusal of the first move if that cannot begin."""
     if len(items) == 1:
         return Wave(await _plan_batch(run, items, Safeguards(), is_due, advised))
     queued = [item.vm for item in queue.items]
@@ -71,8 +71,8 @@ async def plan_wave(
 async def _plan_independent(
     run: Run, items: Sequence[QueueItem], expected: Safeguards, limit: int, advised: Advice | None
 ) -> Wave | None:
-    """Plan more moves than can begin at once. Return `None` unless that is safe for all of them:
-    whatever is wrong with one is reported in its turn."""
+    """Plan one CIB write with more independent moves than may run at once, which `Serialize` orders
+    then pace. Return `None` unless all of them are safe live migrations."""
     keep = items[0].move.keep
     unfit = [item.vm for item in items if not _can_wait_in_cib(run.cluster, item, keep=keep)]
     pacing = (await find_pacing(run.backend, expected, limit)).without(unfit)
@@ -100,8 +100,8 @@ async def _plan_independent(
 
 
 def _can_wait_in_cib(cluster: Cluster, item: QueueItem, *, keep: bool) -> bool:
-    """Return whether this move may be sent before its turn. `keep`: whether the other moves of
-    that write leave their constraints."""
+    """Return whether this move may be written to the CIB early, to wait there behind other
+    migrations. `keep`: whether the other moves of that write leave their location constraints."""
     if item.move.waits_for_room:
         return False  # Its target's memory is checked only when the earlier moves have ended.
     if item.move.keep != keep:
@@ -116,7 +116,8 @@ async def _plan_batch(
     is_due: Callable[[QueueItem], bool],
     advised: Advice | None,
 ) -> list[Plan]:
-    """Plan moves that all begin at once. Only protected VMs without companions share a write."""
+    """Plan the next moves that can all begin at once. A VM moves alone if a failed migration would
+    restart it, if its placement is tied to another VM's, or if it waits for free memory."""
     plans: list[Plan] = []
     for item in items:
         try:

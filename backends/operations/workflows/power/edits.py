@@ -52,8 +52,9 @@ def why_unstoppable(cluster: Cluster, vm: VM) -> str | None:
 
 
 def list_due_vms(cluster: Cluster) -> list[VM]:
-    """Return the VMs to disable. A stopped one is among them if it is meant to run, because it
-    might start as soon as the others have made room."""
+    """Return the enabled VMs that a shutdown has to disable, without those that Pacemaker cannot
+    stop. A stopped one is among them if it is meant to run, because it might start as soon as the
+    others have made room."""
     return [vm for vm in cluster.vms if not vm.is_disabled and not why_unstoppable(cluster, vm)]
 
 
@@ -82,7 +83,8 @@ def _list_parents(cluster: Cluster, resource: Resource) -> Iterator[Resource]:
 
 
 def _list_due_services(cluster: Cluster) -> Iterator[Resource]:
-    """Yield the services that are not disabled yet, by their own role or a parent's."""
+    """Yield the storage and other non-VM resources that a shutdown has yet to disable, going by
+    their own or inherited `target-role`."""
     for each in list_services_to_stop(cluster):
         roles = (one.own_target_role for one in (each, *_list_parents(cluster, each)))
         if not each.orphan and not is_stopped_role(next(filter(None, roles), None)):
@@ -97,9 +99,9 @@ def stop_vms(
     starts_by_itself: bool = False,
     vms: Collection[VM] | None = None,
 ) -> Write:
-    """Return the write that disables all VMs in one transition, in which their orders hold and none
-    migrates. The other resources are marked now too, because some of them stop with a VM. Earlier
-    marks are renewed. `vms`: by default those that Pacemaker can stop."""
+    """Return the CIB write that disables all VMs in one transition, so that they stop in order and
+    none migrates. It saves their nodes and roles for the next start, and those of the other
+    resources, since some stop with a VM. `vms`: by default those that Pacemaker can stop."""
     vms = list_due_vms(cluster) if vms is None else vms
     if not vms and cluster.stale_pacemaker():
         return ()
@@ -120,7 +122,8 @@ def stop_vms(
 def stop_services(
     cluster: Cluster, owner: Record, *, until: str = "", starts_by_itself: bool = False
 ) -> Write:
-    """Return the write that marks and disables the storage and all other services."""
+    """Return the CIB write that disables the storage and other non-VM resources, and saves their
+    nodes and roles for the next start."""
     due = [*_list_due_services(cluster)]
     marks = _mark_resources(cluster, _choose_stamp(cluster, owner, until, starts_by_itself), due)
     stops = (resource_commands.set_meta(each.id, ROLE, STOPPED_BY_SHUTDOWN) for each in due)
@@ -135,7 +138,8 @@ def mark_nodes(
     until: str = "",
     starts_by_itself: bool = False,
 ) -> list[Command]:
-    """Return a command for each node whose mark lacks something. `found`: the nodes as they are."""
+    """Return the commands that save each node's cluster services and guests without a resource
+    (`found`) in the CIB for the next start, unless they are saved already."""
     if cluster.stale_pacemaker():
         return []
     stamp = _choose_stamp(cluster, owner, until, starts_by_itself)
@@ -155,8 +159,8 @@ def mark_nodes(
 
 
 def _merge_node_marks(earlier: NodeMark, mark: NodeMark) -> NodeMark:
-    """Return the new mark with what only the earlier one knows, because an earlier run has
-    disabled Pacemaker or stopped guests."""
+    """Merge a node's state with what an earlier shutdown run has saved of it, since that run may
+    have disabled Pacemaker or stopped guests."""
     if earlier.was_enabled or not mark.units:
         mark = replace(mark, units=earlier.units)
     return replace(mark, guests=tuple(dict.fromkeys((*earlier.guests, *mark.guests))))
@@ -165,7 +169,8 @@ def _merge_node_marks(earlier: NodeMark, mark: NodeMark) -> NodeMark:
 def _choose_stamp(
     cluster: Cluster, owner: Record, until: str, starts_by_itself: bool, due: Collection[VM] = ()
 ) -> Stamp:
-    """Return a new stamp, or that of the shutdown which this run continues."""
+    """Return the stamp to save in the CIB: who shuts the cluster down, when, and whether it starts
+    by itself. A run that continues an earlier shutdown keeps that one's stamp."""
     marks, earlier = cluster.shutdown, cluster.shutdown.stamp
     new = Stamp(owner.by, owner.since, until, starts_by_itself, _list_absent(cluster))
     if not earlier.since and not marks.resources:
@@ -191,8 +196,8 @@ def _list_absent(cluster: Cluster) -> tuple[str, ...]:
 
 
 def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
-    """Yield the edits that renew the marks of stopped resources, and remove those that no longer
-    apply."""
+    """Yield the edits that put this shutdown's stamp on the resources that an earlier one keeps
+    stopped, and delete the shutdown meta attribute of those that somebody has disabled since."""
     for name in list_stopped_on_purpose(cluster):
         yield resource_commands.delete_meta(name, SHUTDOWN)
         yield constraint_commands.end_start_preference(name)
@@ -203,7 +208,8 @@ def _renew_marks(cluster: Cluster, stamp: Stamp) -> Iterator[Command]:
 
 
 def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Command]:
-    """Yield the edits that give a resource's mark this stamp, unless it has it."""
+    """Yield the edits that write this stamp (who shut down, when and how) into a resource's
+    shutdown meta attribute, unless it is there."""
     if mark.stamp == stamp:
         return
     yield resource_commands.set_meta(mark.resource, SHUTDOWN, replace(mark, stamp=stamp).text)
@@ -214,8 +220,8 @@ def _restamp(cluster: Cluster, mark: ResourceMark, stamp: Stamp) -> Iterator[Com
 def _mark_resources(
     cluster: Cluster, stamp: Stamp, enabled: Iterable[VM | Resource]
 ) -> Iterator[Command]:
-    """Yield the edits that mark these resources. An earlier mark keeps its nodes, unless its
-    resource runs again."""
+    """Yield the edits that save each resource's `target-role` and nodes in its shutdown meta
+    attribute. Nodes that were saved earlier are kept, unless the resource runs again."""
     marks = {each.resource: each for each in cluster.shutdown.resources}
     promotions = list_promoted(cluster)
     # Services follow their VMs, so their places mean little while some VMs are shut down.
@@ -235,13 +241,15 @@ def _mark_resources(
 
 
 def list_disabled(cluster: Cluster) -> dict[str, ResourceMark]:
-    """Return the marks of the resources that the shutdown still keeps stopped."""
+    """Return the resources that the cluster's shutdown still keeps stopped, each with its saved
+    role and nodes."""
     marks = cluster.shutdown.resources
     return {m.resource: m for m in marks if m.has_set(_read_role(cluster, m.resource))}
 
 
 def list_stopped_on_purpose(cluster: Cluster) -> list[str]:
-    """Return the marked resources that somebody has disabled since the shutdown."""
+    """Return the resources of the shutdown that somebody else has disabled since, and that a start
+    therefore leaves stopped."""
     disabled = list_disabled(cluster)
     others = (m.resource for m in cluster.shutdown.resources if m.resource not in disabled)
     return [name for name in others if is_stopped_role(_read_role(cluster, name))]
@@ -261,8 +269,8 @@ def list_homes(cluster: Cluster) -> dict[str, str]:
 
 
 def note_start(boot_ids: Sequence[str], kept: Collection[str], cluster: Cluster) -> Write:
-    """Return the edits that note in the marks that a start has begun. A later shutdown removes that
-    note."""
+    """Return the edits that note in the shutdown meta attribute of each resource, except `kept`,
+    that a start has begun. A later shutdown removes that note."""
     edits: list[Command] = []
     for mark in cluster.shutdown.resources:
         is_noted = mark.stamp.is_resumed and mark.stamp.boot_id in boot_ids
@@ -282,7 +290,8 @@ def leave_to_operator(names: Collection[str], cluster: Cluster) -> Write:
 
 
 def start_services(cluster: Cluster, kept: Collection[str] = ()) -> Write:
-    """Return the write that enables the services which the shutdown disabled, except `kept`."""
+    """Return the CIB write that enables the storage and other non-VM resources which the shutdown
+    disabled, except `kept`."""
     names = [name for name in list_disabled(cluster) if not cluster.vm(name) and name not in kept]
     return _join_edits("start storage and all other resources", _enable(cluster, names))
 
@@ -293,7 +302,8 @@ def start_vms(names: Collection[str], cluster: Cluster) -> Write:
 
 
 def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
-    """Yield the edits that restore the roles of these resources, and prefer their earlier nodes."""
+    """Yield the edits that restore the `target-role` of these resources, with a location preference
+    for the node where each ran before the shutdown."""
     for mark in filter(None, map(list_disabled(cluster).get, names)):
         yield resource_commands.restore_meta(mark.resource, ROLE, mark.role)
         service = cluster.resource(mark.resource)
@@ -302,8 +312,9 @@ def _enable(cluster: Cluster, names: Iterable[str]) -> Iterator[Command]:
 
 
 def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
-    """Return the edits that remove the marks and preferences of all resources except `kept`, and
-    restore their roles."""
+    """Return the edits that end a start: delete the shutdown meta attribute and temporary location
+    preference of all resources except `kept`, and restore the `target-role` of those that ran
+    nowhere."""
     marks = [each for each in cluster.shutdown.resources if each.resource not in kept]
     disabled = list_disabled(cluster)
     edits = (

@@ -49,7 +49,8 @@ def plan_disabling(cluster: Cluster, nodes: Sequence[NodeMark]) -> Round:
 
 
 def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
-    """Return the rounds that stop Pacemaker on these nodes, and then corosync."""
+    """Return two lists of commands: the first stops Pacemaker on these nodes, the second
+    corosync."""
     members = [each for each in nodes if each.node in list_members(cluster)]
     return [
         [power_commands.systemctl(each.node, "stop", "pacemaker") for each in members],
@@ -61,7 +62,8 @@ def plan_stop(cluster: Cluster, nodes: Sequence[NodeMark]) -> list[Round]:
 
 
 def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
-    """Return the rounds that start Pacemaker Remote, then corosync, then Pacemaker."""
+    """Return three lists of commands, which start Pacemaker Remote, then corosync, then Pacemaker
+    on these nodes."""
     marks, members = {each.node: each for each in cluster.shutdown.nodes}, list_members(cluster)
     nodes = [marks.get(name, NodeMark(name)) for name in names]
     remote = (e.node for e in nodes if "pacemaker_remote" in dict(e.units))
@@ -77,7 +79,8 @@ def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
 
 
 def plan_enabling(cluster: Cluster, names: Collection[str]) -> Round:
-    """Return the commands that enable at boot what was enabled before the shutdown."""
+    """Return the commands that enable at boot the cluster services that were enabled before the
+    shutdown."""
     marks = (each for each in cluster.shutdown.nodes if each.node in names and each.was_enabled)
     return [
         power_commands.systemctl(each.node, "enable", *_list_enabled_units(each)) for each in marks
@@ -96,7 +99,8 @@ def _list_corosync_units(mark: NodeMark) -> list[str]:
 
 
 async def send_rounds(run: Run, rounds: Sequence[Round]) -> None:
-    """Send each round once the previous one has succeeded on all nodes. Raises `VmferryError`."""
+    """Send each list of commands to its nodes in parallel, once the previous list has succeeded
+    everywhere. Raises `VmferryError`."""
     for each in rounds:
         results = await asyncio.gather(*(_send_until_answered(run, one) for one in each))
         if errors := [error for error in results if error is not None]:
@@ -104,7 +108,8 @@ async def send_rounds(run: Run, rounds: Sequence[Round]) -> None:
 
 
 async def try_round(run: Run, due: Round) -> list[str]:
-    """Send commands that no later step needs. Report each failure, and return the failed nodes."""
+    """Send these commands to their nodes in parallel. Report failures instead of raising, and
+    return the nodes where one failed."""
     errors = await asyncio.gather(*(_send_until_answered(run, each) for each in due))
     for error in filter(None, errors):
         run.say(Stage.CHANGING, f"continuing after an error ({error.text})")
@@ -153,12 +158,15 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
     is_accepted = False
 
     async def send() -> None:
+        """Send the command to power off, and note whether the node has accepted it."""
         nonlocal is_accepted
         with suppress(Unreachable, TimedOut):  # the connection may end with the node
             await run.on_node(power_commands.power_off_node(node, words), Stage.CHANGING)
             is_accepted = True
 
     async def find_missing() -> list[str]:
+        """Return a text to wait for while the node still answers, and repeat a power-off that it
+        has not accepted."""
         if await read_boot_id(run.backend, node) is None:
             return []
         if not is_accepted:
@@ -178,7 +186,8 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
 async def wait_for(
     run: Run, find_missing: Callable[[], Awaitable[list[str]]], within_s: float
 ) -> list[str]:
-    """Wait until nothing is missing, even while Pacemaker is stopped. Return what still is."""
+    """Poll `find_missing` until it returns nothing or the time is up, and return its last result.
+    This works without Pacemaker."""
     end = time.monotonic() + within_s
     reported: list[str] = []
     while (missing := await find_missing()) and time.monotonic() < end:

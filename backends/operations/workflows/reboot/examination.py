@@ -56,8 +56,8 @@ class Examination(Struct, frozen=True):
 
 
 async def find_problems(backend: Backend, node: str | None = None) -> Examination:
-    """Return what audit and doctor find wrong now. `node`: the only one that is to go down. Raises
-    what they raise."""
+    """Run the audit and the doctor, and return the problems that speak against rebooting nodes now.
+    `node`: the only one that is to go down. Raises the errors of both."""
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.run import audit
     from backends.audit.shutdown import judge_shutdowns
@@ -89,8 +89,9 @@ def _list_failover_problems(report: LossReport) -> Iterator[Problem]:
 
 
 def _list_doctor_problems(report: doctor.Report) -> Iterator[Problem]:
-    """Yield the findings that pass by themselves, and the faults of the cluster or a node. Whether
-    a VM can migrate live is left to the evacuation, which is planned with the same report."""
+    """Yield the doctor's findings that delay or prevent a reboot: temporary ones, such as a resync,
+    and faults of the cluster or a node. Whether a VM can migrate live is left to the evacuation,
+    which is planned with the same report."""
     for found in report.findings:
         general = found.vm is None and not found.concerns and not found.hinders
         if found.passes or (general and found.state is doctor.State.WRONG):
@@ -159,8 +160,8 @@ def _sort_new_problems(
 
 
 def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:
-    """Return whether a VM has lost its failover, but keeps running through the reboots. One that is
-    stopped for them might not start again."""
+    """Return whether the problem is only that a VM could not fail over, and the rolling reboot does
+    not stop that VM. A stopped VM might not start again."""
     stopped = (*reboot.restarted, *reboot.shut_down)
     return problem.lost_vm is not None and problem.lost_vm not in stopped
 
@@ -180,7 +181,8 @@ def require_as_examined(
 
 
 def require_no_departure(examined: Cluster, now: Cluster, node: str) -> None:
-    """Raise `Refused` if another node has left since: `node` may have the last replica now."""
+    """Raise `Refused` if another node has left service since the state `examined`: `node` may have
+    the last replica of some storage now."""
     if departed := _list_departed(examined, now, node):
         raise Refused(f"{some_of(departed)} went out of service after the storage was checked")
 
@@ -223,8 +225,8 @@ async def wait_until_dispensable(
 
 
 async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:
-    """Return the doctor's report, once all is over that passes by itself: the storage of a node
-    that was rebooted has to catch up. Raises `Refused` if that takes too long."""
+    """Wait until the doctor finds nothing temporary any more, such as a storage resync after a
+    reboot, and return its report. Raises `Refused` if that takes too long."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.examine import examine
 
@@ -242,7 +244,8 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
 
 
 async def wait_until_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
-    """Let Pacemaker recover what has just failed, and then raise like `require_in_service`."""
+    """Wait for Pacemaker to recover failed resources, and then raise `Refused` if the cluster
+    cannot spare this node."""
     cluster = backend.cluster
     if failed := [each.resource for each in cluster.failures if not is_failure_over(cluster, each)]:
         await wait_until_settled(backend, failed)
@@ -263,7 +266,7 @@ def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> No
 
 
 async def let_time_pass(backend: Backend, seconds: float) -> None:
-    """Wait until the cluster state is that much newer."""
+    """Sleep until the cluster state's timestamp has advanced by `seconds`."""
     end = backend.cluster.taken_at + seconds
 
     async def has_passed(cluster: Cluster) -> bool:

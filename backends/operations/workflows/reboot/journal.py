@@ -61,12 +61,14 @@ def find_unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, Re
 
 
 def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
-    """Return whether a node still has the mark of this rolling reboot."""
+    """Return whether any node still has the node attribute that reserves it for this rolling
+    reboot."""
     return any(node.rolling_reboot == intent.reboot.mark for node in cluster.nodes)
 
 
 def list_off(cluster: Cluster, reboot: RollingReboot, noted: Sequence[Note]) -> tuple[str, ...]:
-    """Return the VMs that the current turn has shut down, and that nobody has started since."""
+    """Return the VMs that were shut down for the reboot of the current node, and that nobody has
+    started since."""
     done = {note.node for note in noted if note.stage == Mark.DONE}
     residents: set[str] = set()
     for note in noted:
@@ -107,7 +109,8 @@ def describe_progress(cluster: Cluster, entry: JournalEntry) -> str:
 
 
 def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
-    """Describe the node whose turn it is, and name those before and after it."""
+    """Describe the node that the rolling reboot is working on, and name the nodes that are done or
+    still to come."""
     parts, done, waiting = [], [], []
     for node in read_reboot(entry).nodes:
         if list_notes(entry, Mark.DONE, node):
@@ -124,7 +127,8 @@ def describe_nodes(cluster: Cluster, entry: JournalEntry) -> str:
 
 
 def _describe_current_node(cluster: Cluster, entry: JournalEntry, name: str) -> str:
-    """Describe the state, the VMs and the update of the node whose turn has begun."""
+    """Describe the state, the VMs and the update of the node that the rolling reboot is working
+    on."""
     if cluster.stale_pacemaker() is not None:
         return f"the state of {name} is not known"
     node = cluster.node(name)
@@ -138,7 +142,8 @@ def _describe_current_node(cluster: Cluster, entry: JournalEntry, name: str) -> 
 
 
 def describe_result(cluster: Cluster, entry: JournalEntry) -> str:
-    """Return the last line of a rolling reboot whose turns are all over."""
+    """Return the final message of a completed rolling reboot: the number of nodes, VMs that are not
+    back, outdated nodes and skipped updates."""
     nodes = read_reboot(entry).nodes
     noun = "nodes" if len(nodes) > 1 else "node"
     text = f"{len(nodes)} {noun} done"
@@ -155,7 +160,7 @@ def describe_result(cluster: Cluster, entry: JournalEntry) -> str:
 
 
 def _read_first_homes(entry: JournalEntry) -> dict[str, str]:
-    """Return the node of each VM at the beginning of the first turn."""
+    """Return where each VM ran before the first node was evacuated, from the journal."""
     for line in entry.lines:
         if isinstance(line, Note) and line.stage == Mark.BEGUN:
             return dict(line.places)
@@ -163,7 +168,8 @@ def _read_first_homes(entry: JournalEntry) -> dict[str, str]:
 
 
 def read_reboot(entry: JournalEntry) -> RollingReboot:
-    """Return the entry's rolling reboot, with its latest update command. Raises `Refused`."""
+    """Return the rolling reboot's settings from its journal entry, with the latest update command.
+    Raises `Refused`."""
     if not isinstance(intent := entry.intent, RebootIntent):
         raise Refused(f"{entry.path} does not say what is to be rebooted")
     for note in reversed(entry.notes):
@@ -188,12 +194,13 @@ def is_update_due(entry: JournalEntry, node: str) -> bool:
 
 
 def list_notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
-    """Return the entry's notes with this mark about this node."""
+    """Return the journal's notes that this node has reached the stage `mark`, such as
+    "rebooted"."""
     return [note for note in entry.notes if note.stage == mark and note.node == node]
 
 
 def read_homes(entry: JournalEntry, node: str) -> dict[str, str]:
-    """Return where each VM was when the turn of this node began."""
+    """Return where each VM ran just before this node was evacuated, from the journal."""
     begun = list_notes(entry, Mark.BEGUN, node)
     return dict(begun[0].places) if begun else {}
 

@@ -17,7 +17,8 @@ from backends.pacemaker.cib.overrides import as_records
 
 
 async def plan_unprotect(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
-    """Return the commands that revert an earlier version's `on-fail=block`."""
+    """Return the commands that revert the `on-fail=block` which an older vmferry has set for this
+    rolling reboot."""
     if not (records := _list_records(entry)):
         return ()
     editor = Editor(await backend.configuration(), new_owner(""))
@@ -25,11 +26,13 @@ async def plan_unprotect(backend: Backend, entry: JournalEntry) -> tuple[Command
 
 
 async def unprotect(run: Run) -> None:
-    """Revert an earlier version's `on-fail=block`. Raises `Refused` if only the block keeps a guest
-    running."""
+    """Revert the `on-fail=block` that an older vmferry has set for this rolling reboot. Raises
+    `Refused` if Pacemaker would then stop a VM whose migration has failed."""
     records = _list_records(run.entry)
 
     async def require_no_failure() -> None:
+        """Raise `Refused` if a VM has a failed migration, and would be stopped without
+        `on-fail=block`."""
         vms = filter(None, (run.cluster.vm(record.resource) for record in records))
         if failed := [vm.id for vm in vms if failed_migration(vm)]:
             raise Refused(

@@ -80,7 +80,7 @@ class RollingRebootPlan(Struct, frozen=True):
 
     @property
     def commands(self) -> tuple[Command, ...]:
-        """All commands, in their order."""
+        """All commands of the rolling reboot, in the order in which they are sent."""
         turns = (command for turn in self.turns for command in turn.commands)
         return (*self.marks, *turns, *self.last)
 
@@ -97,13 +97,14 @@ def why_needs_shell(command: Sequence[str]) -> str | None:
 
 
 def order_turns(cluster: Cluster, nodes: Collection[str], own_node: str | None) -> tuple[str, ...]:
-    """Sort the nodes by their turns. The DC comes late, so that it changes as seldom as possible.
-    Only the node that runs vmferry comes after it, because its reboot ends vmferry."""
+    """Sort the nodes in the order of their reboots. The DC comes late, so that it changes as seldom
+    as possible. Only the node that runs vmferry comes after it, because its reboot ends vmferry."""
     return tuple(sorted(nodes, key=lambda name: (name == own_node, name == cluster.dc)))
 
 
 def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None:
-    """Return why this node cannot be emptied as it was decided; `None` if it can."""
+    """Return why the rolling reboot skips this node: a VM stays, does not fit elsewhere, or would
+    be restarted without consent. Return `None` if the node can be emptied."""
     for each in plan.vms:
         fate = each.fate(WAY)
         if fate is Outcome.STAY:
@@ -128,8 +129,8 @@ def list_turn_commands(
     shut_down: Sequence[VM],
     homes: Mapping[str, str] = MappingProxyType({}),
 ) -> Iterator[Command]:
-    """Yield the commands of one turn. VMs that prefer the node go home by themselves: then those
-    for their way home are left out. `homes`: where the VMs return to that are away already."""
+    """Yield the commands for one node: evacuate, update, reboot, end the standby, and bring the VMs
+    back. `homes`: the original nodes of VMs that are away already."""
     for vm in shut_down:
         yield stop_step(vm).command
     yield from plan.commands(WAY, allow_reboot=True)
@@ -151,7 +152,7 @@ def list_turn_commands(
 
 
 def _with_vms_moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
-    """Return the cluster once these VMs are on their targets."""
+    """Return the cluster state as it will be once these VMs are on their targets."""
     vms = (
         replace(vm, node=away[vm.id], nodes=(away[vm.id],)) if vm.id in away else vm
         for vm in cluster.vms
@@ -160,7 +161,8 @@ def _with_vms_moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
 
 
 def with_node_rebooted(cluster: Cluster, node: str) -> Cluster:
-    """Return the cluster once that node was rebooted: it has no operation history any more."""
+    """Return the cluster state as it will be after this node's reboot, which erases the VMs'
+    operation history there."""
     vms = (
         replace(vm, history=tuple(each for each in vm.history if each.node != node))
         for vm in cluster.vms
@@ -175,8 +177,9 @@ def list_return_commands(
     shut_down: Mapping[str, Sequence[Step]],
     restarted: Collection[str],
 ) -> Iterator[Command]:
-    """Yield the commands that bring the VMs home and unmark the node, once it is in service again.
-    `shut_down`: the VMs to start, each with the steps that revert its shutdown."""
+    """Yield the commands that bring the VMs back after a node's reboot, and delete its
+    rolling-reboot attribute. `shut_down`: the VMs to start, each with the steps that revert its
+    shutdown."""
     for vm, undo in shut_down.items():
         yield from (step.command for step in plan_start_on(vm, node, undo).steps)
     away = dict(
@@ -191,7 +194,8 @@ def list_return_commands(
 
 
 def find_vms_away(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
-    """Return the homes of those VMs that run on another node."""
+    """Return each VM that runs on another node than its original one in `homes`, with that original
+    node."""
     return {
         vm.id: home
         for vm in cluster.vms

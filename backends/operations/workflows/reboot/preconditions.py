@@ -34,8 +34,9 @@ def list_standby_voters(cluster: Cluster) -> tuple[str, ...]:
 def why_cannot_leave_service(
     cluster: Cluster, name: str, mark: str, standby: Collection[str] = ()
 ) -> str | None:
-    """Return why this node must not leave service now; `None` if nothing speaks against it. `mark`:
-    that of the rolling reboot that asks. `standby`: the other nodes that may be in standby."""
+    """Return why this node must not leave service now; `None` if it may. `mark`: the value of the
+    node attribute that identifies the caller's own rolling reboot. `standby`: the other nodes that
+    may be in standby."""
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if (stale := cluster.stale_pacemaker()) is not None:
@@ -95,7 +96,8 @@ def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) ->
 
 
 def is_failure_over(cluster: Cluster, failure: Failure) -> bool:
-    """Return whether the failure is only history, which Pacemaker keeps until a cleanup."""
+    """Return whether the resource has recovered from this failed action, which Pacemaker lists
+    until a cleanup."""
     vm = cluster.vm(failure.resource)
     if vm is None:
         resource = cluster.resource(failure.resource)
@@ -111,8 +113,9 @@ def is_failure_over(cluster: Cluster, failure: Failure) -> bool:
 
 
 def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str | None:
-    """Return a failure on a node that was rebooted before this one. Even if Pacemaker has recovered
-    from it, an update may be its cause, and the guests of `node` are about to move there."""
+    """Describe a failure on a node that was rebooted before this one, if any, as a reason not to go
+    on. Even if Pacemaker has recovered from it, an update may be its cause, and the guests of
+    `node` are about to move there."""
     if not reboot.command:
         return None  # Only a reboot erases the older failures.
     done = reboot.nodes[: reboot.nodes.index(node)]
@@ -127,8 +130,8 @@ def why_reboots_harm(cluster: Cluster, reboot: RollingReboot, node: str) -> str 
 
 
 def _is_one_shutdown(cluster: Cluster, failures: Sequence[Failure]) -> bool:
-    """Return whether a single guest has ended. To Pacemaker, a shutdown from within looks like a
-    crash of QEMU, so a second guest on the same node puts the node in doubt."""
+    """Return whether these failures only show that one guest was found not running, as after a
+    shutdown from within. Several such guests would suggest that QEMU crashes on the node."""
     first, *others = {each.resource for each in failures}
     if others or cluster.vm(first) is None:
         return False

@@ -149,7 +149,7 @@ class _TurnPlanner:
         self._staying: list[Row] = []
 
     async def add_node(self, node: str) -> None:
-        """Add the turn of the next node, or the reason why it gets none."""
+        """Plan the evacuation and reboot of this node, or note why it is left out."""
         if objections := self._found.shutdowns.get(node, Shutdown()).objections:
             self._left_out[node] = "; ".join(objections)
             return
@@ -173,8 +173,9 @@ class _TurnPlanner:
         self._add_turn(evacuation, chosen)
 
     def _add_turn(self, evacuation: EvacuationPlan, chosen: Mapping[str, str]) -> None:
-        """Add a turn if this evacuation empties its node with no other downtime than the operator
-        has accepted. Otherwise leave the node out. `chosen`: the operator's targets."""
+        """Add the node's reboot to the plan if this evacuation empties it with no other downtime
+        than the operator has accepted. Otherwise leave the node out. `chosen`: the operator's
+        targets."""
         node, reboot = evacuation.node, self._reboot
         stopped = evacuation.interrupted(WAY)
         decided = (*reboot.restarted, *reboot.shut_down)
@@ -263,8 +264,9 @@ def make_turn(
     earlier: Collection[str],
     homes: Mapping[str, str] = MappingProxyType({}),
 ) -> Turn:
-    """Return the turn of the node that `whole` empties. `earlier`: the nodes whose turns come
-    before. Their reboot deletes the history there. `homes`: see `list_turn_commands`."""
+    """Return the plan for one node's reboot, from its evacuation `whole`: the VMs to shut down, and
+    all commands. `earlier`: the nodes that are rebooted before, and so lose their operation
+    history. `homes`: see `list_turn_commands`."""
     ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
     rest = without_vms(whole, ended)
     if reboot.protect:
@@ -285,8 +287,8 @@ def make_turn(
 async def plan_turn(
     backend: Backend, node: str, reboot: RollingReboot, report: doctor.Report
 ) -> EvacuationPlan:
-    """Plan again how the node is emptied now. Raises `Refused` if that is not what the operator has
-    confirmed."""
+    """Plan the node's evacuation again, just before its reboot. Raises `Refused` if that is not
+    what the operator has confirmed."""
     plan = await plan_evacuation(
         backend, node, report, protect=reboot.protect, wished=dict(reboot.targets)
     )

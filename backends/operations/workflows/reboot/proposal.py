@@ -115,7 +115,8 @@ def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator
 
 
 def _find_folded(problems: Sequence[Problem]) -> list[Problem]:
-    """Return the failover problems of single VMs, if they would drown the other warnings."""
+    """Return the problems of VMs that could not fail over, if they are so many that one warning
+    sums them up; otherwise none."""
     of_vms = [each for each in problems if each.lost_vm]
     return of_vms if len(of_vms) > _MOST_FAILOVER_WARNINGS else []
 
@@ -146,7 +147,7 @@ async def propose_rest(
     skip_update: bool = False,
 ) -> RebootProposal:
     """Propose to continue the rolling reboot that has paused or stopped. Without `accept_problems`,
-    those that are new since its plan end it again.
+    problems that are new since its plan stop it again.
 
     `update` replaces the update command. `skip_update`: the update that has failed is not repeated.
     Raises `Refused`.
@@ -172,6 +173,8 @@ async def propose_rest(
     accepted = tuple(problem.key for problem in plan.problems if accept_problems)
 
     async def carry_out(_: RebootProposal, run: Run) -> None:
+        """Journal the operator's choices about the update, and continue the rolling reboot. Raises
+        `Refused` if another vmferry has done so since the plan."""
         with lock_reboot(context) as entry:
             if _list_update_notes(entry) != shown:
                 raise Refused("another vmferry has continued it since this plan was made")
@@ -310,7 +313,8 @@ def lock_reboot(context: Context) -> Iterator[JournalEntry]:
 
 
 async def _complete_turns(draft: RebootProposal) -> RebootProposal:
-    """Complete a draft whose evacuations wait for the backups that are running now."""
+    """Run the common checks on a rolling reboot's draft. A running backup does not count against
+    it, since the evacuations wait for that."""
     if draft.work.actions:
         draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
     # However few the commands are, the plan has already named those that run on each node.
@@ -325,8 +329,8 @@ def _draft_turns(
     plan: RollingRebootPlan,
     run: Callable[[RebootProposal, Run], Awaitable[None]],
 ) -> RebootProposal:
-    """Return the unchecked proposal for the plan's turns, in a new or a continued rolling
-    reboot."""
+    """Build the proposal of a new or continued rolling reboot from its plan, before the common
+    checks."""
     actions = tuple(action for turn in plan.turns for action in _list_actions(turn))
     moving = {action.resource for action in actions}
     staying = (row for row in plan.staying if row.vm not in moving)
@@ -355,7 +359,8 @@ def _draft_turns(
 
 
 def _make_briefing(plan: RollingRebootPlan) -> Briefing:
-    """Return what the operator reads about the turns: effects, warnings, and each live move."""
+    """Return what the operator reads before confirming a rolling reboot: effects, warnings, and
+    each live move."""
     warnings = list(plan.own_node_warnings)
     steps = []
     for turn in plan.turns:
@@ -372,17 +377,19 @@ def _make_briefing(plan: RollingRebootPlan) -> Briefing:
 
 
 def _list_actions(turn: Turn) -> Iterator[Action]:
-    """Yield the actions of a turn. A VM that is shut down for it starts on no other node."""
+    """Yield Pacemaker's predicted actions for one node's evacuation, with a plain stop for each VM
+    that stays off during the reboot."""
     for action in turn.evacuation.actions(WAY, standby=True):
         is_shut_down = action.resource in turn.shut_down
         yield replace(action, kind=ActionKind.STOP, target=None) if is_shut_down else action
 
 
 def _list_net_moves(turn: Turn) -> Iterator[Action]:
-    """Yield one action for each resource, from where it is to where it waits during the turn.
+    """Yield one action for each resource that a node's evacuation affects, from its present node to
+    where it is during the reboot.
 
-    The standby was predicted without the moves before it. A VM elsewhere makes way in it only if
-    the standby still has something to send to its node.
+    The standby was simulated without the moves before it. So a VM that it displaces from another
+    node counts only if the standby still sends something there.
     """
     by_moves = {each.resource for each in turn.evacuation.by_moves}
     net: dict[str, Action] = {}

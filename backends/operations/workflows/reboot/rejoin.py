@@ -67,6 +67,7 @@ async def wait_for_promotions(
     """
 
     def find_missing() -> list[str]:
+        """Return the clones that have fewer promoted instances than before the reboot."""
         promoted = Counter(name for name, _ in list_promoted(backend.cluster))
         return sorted(Counter(name for name, _ in before) - promoted)
 
@@ -77,6 +78,7 @@ async def wait_for_promotions(
     end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
 
     async def is_wait_over(cluster: Cluster) -> bool:
+        """Return whether all clones are promoted again, or the time is up, which is reported."""
         if not (missing := find_missing()):
             return True
         if cluster.taken_at > end:
@@ -100,6 +102,8 @@ async def _wait_for_node(
     problem = f"{name} has booted, but {missing}"
 
     async def has_become_ready(cluster: Cluster) -> bool:
+        """Return whether the booted node is ready, and report a long wait. Raises `WorkflowFailed`
+        when the time is up."""
         nonlocal reported_at
         node = cluster.node(name)
         if node is not None and cluster.stale_pacemaker() is None and is_ready(node):

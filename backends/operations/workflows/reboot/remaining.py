@@ -49,8 +49,8 @@ from backends.operations.workflows.reboot.update import name_current_log
 
 
 def list_nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
-    """Return the node whose turn has begun, then the others in their order. The DC may have
-    changed."""
+    """Return the nodes that the rolling reboot has yet to finish: the one in progress, then the
+    others, sorted anew since the DC may have changed."""
     left = [n for n in read_reboot(entry).nodes if not list_notes(entry, Mark.DONE, n)]
     begun = [node for node in left if list_notes(entry, Mark.BEGUN, node)]
     return tuple(dict.fromkeys((*begun, *order_turns(cluster, left, own_node))))
@@ -63,8 +63,8 @@ def find_old_boot_id(entry: JournalEntry, node: str) -> str | None:
 
 
 async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) -> bool:
-    """Return whether an earlier run has sent the reboot, and the node is down or has come back. If
-    the operator works by hand, the pause before has been made."""
+    """Return whether an earlier run has sent the reboot, and the node is down or has a new boot id.
+    Without a reboot command, return whether it has paused for the operator's work on the node."""
     if not read_reboot(entry).command:
         return bool(list_notes(entry, Mark.PAUSED, node))
     before = find_old_boot_id(entry, node)
@@ -72,7 +72,8 @@ async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) ->
 
 
 def is_emptied(cluster: Cluster, entry: JournalEntry, node: str) -> bool:
-    """Return whether the node's turn has begun, and it is in standby without a VM."""
+    """Return whether the rolling reboot has begun on this node, and it is in standby without a
+    VM."""
     begun = bool(list_notes(entry, Mark.BEGUN, node))
     return begun and require_node(cluster, node).standby and not list_vms_on(cluster, node)
 
@@ -86,20 +87,22 @@ def list_vms_to_start(cluster: Cluster, entry: JournalEntry, node: str) -> tuple
 
 
 def plan_missing_marks(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
-    """Return the commands that mark these nodes for the rolling reboot, where a mark is missing."""
+    """Return the commands that set the node attribute which reserves these nodes for the rolling
+    reboot, where it is missing."""
     unmarked = [node for node in nodes if require_node(cluster, node).rolling_reboot is None]
     return tuple(node_commands.mark_for_reboot(node, mark) for node in unmarked)
 
 
 def plan_unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
-    """Return the commands that remove this rolling reboot's marks from the nodes."""
+    """Return the commands that delete this rolling reboot's node attribute from all nodes."""
     mark = read_reboot(entry).mark
     marked = [node.name for node in cluster.nodes if node.rolling_reboot == mark]
     return tuple(map(node_commands.unmark_for_reboot, marked))
 
 
 async def plan_giving_up(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
-    """Return the commands that are sent when the operator gives the rolling reboot up."""
+    """Return the commands that clean up when the operator gives a rolling reboot up: they delete
+    its node attributes, and revert an older vmferry's `on-fail=block`."""
     return (*await plan_unprotect(backend, entry), *plan_unmarking(backend.cluster, entry))
 
 
@@ -130,12 +133,12 @@ async def plan_rest(
     update: str | None = None,
     skip_update: bool = False,
 ) -> RollingRebootPlan:
-    """Plan what is left of the turn that has begun, or the next turn. The turns after it are
-    planned when they come: until then a node may be missing.
+    """Plan how a paused or stopped rolling reboot continues on its current or next node. Later
+    nodes are planned when they are reached.
 
-    Its `problems` are those that the operator has not confirmed. There are none while the node is
-    out of service: then the cluster cannot be compared with what it was before. Raises `Refused`
-    if the turn cannot begin. `update`, `skip_update`: see `propose_rest`.
+    The plan's `problems` are those that the operator has not confirmed; none are sought while the
+    node is out of service. Raises `Refused` if the node cannot be evacuated. `update`,
+    `skip_update`: see `propose_rest`.
     """
     cluster, reboot = await backend.settled(), read_reboot(entry)
     left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
@@ -194,7 +197,8 @@ def _list_unaccepted(entry: JournalEntry, problems: Sequence[Problem]) -> tuple[
 async def _plan_begun_turn(
     backend: Backend, journal: Journal, entry: JournalEntry, node: str, update: str
 ) -> Turn:
-    """Plan the rest of a turn whose evacuation is over. `update`: the command, if it is due."""
+    """Plan the remaining steps for a node that has been evacuated: update, reboot, and the return
+    of its VMs. `update`: the command, if it is due."""
     rest = [command async for command in _list_remaining_commands(backend, journal, entry, node)]
     if update:
         rest.insert(0, start_update(node, update, name_current_log(entry, node)))
@@ -204,7 +208,8 @@ async def _plan_begun_turn(
 async def _list_remaining_commands(
     backend: Backend, journal: Journal, entry: JournalEntry, node: str
 ) -> AsyncIterator[Command]:
-    """Yield the commands that are left once the node is empty."""
+    """Yield the commands still due for an evacuated node: reboot it, start the cluster services,
+    end the standby, and bring the VMs back."""
     cluster, reboot = backend.cluster, read_reboot(entry)
     done = list_notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
     if reboot.command:

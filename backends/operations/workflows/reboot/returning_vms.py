@@ -37,8 +37,9 @@ class ReturnOfVMs(Struct, frozen=True):
     """Carries moves out."""
 
     async def run(self, report: ProgressCallback) -> None:
-        """Move the VMs home. A VM stays away if Pacemaker would only move it away again, or if a
-        colleague has moved it. Raises `WorkflowFailed` if any other cannot return."""
+        """Move the VMs back to their original nodes. A VM stays away if Pacemaker would only move
+        it away again, or if a colleague has moved it. Raises `WorkflowFailed` if any other cannot
+        return."""
         for _ in range(2 * len(self.homes) + 1):
             cluster = self.backend.cluster
             away = find_vms_away(cluster, self.homes)
@@ -97,8 +98,9 @@ class ReturnOfVMs(Struct, frozen=True):
         return detours
 
     async def _move_wave(self, wave: Wave) -> bool:
-        """Make the wave's harmless moves, or else its first one alone. Return whether the later
-        waves are still valid, which they are not after side effects."""
+        """Make those of these moves that are plain live migrations, or else the first move alone.
+        Return whether all were plain, so that the planned order of the later moves is still
+        valid."""
         verdicts = await self._judge_moves(wave)
         if any(verdict.kind is VerdictKind.NO_ROOM for verdict in verdicts):
             await let_time_pass(self.backend, MEASURED_WITHIN_S)
@@ -128,7 +130,8 @@ class ReturnOfVMs(Struct, frozen=True):
             )
 
     async def _judge_moves(self, targets: Mapping[str, str]) -> list[Verdict]:
-        """Return the verdict on each of these moves by itself, in their order."""
+        """Simulate each of these moves by itself, and return the verdicts with the doctor's
+        findings."""
         verdicts = await MovePlanner(self.backend).preview(targets)
         return [*map(self._apply_findings, verdicts.values())]
 

@@ -14,7 +14,7 @@ _TWICE = "and again when it returns"
 
 
 def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
-    """Yield a row for each node that is left out, has a turn, or is planned later."""
+    """Yield the overview's row for each node that is left out, is rebooted, or is planned later."""
     for node, why in plan.left_out.items():
         yield NodeRow(node, f"is left out ({why})", is_warning=True)
     for turn in plan.turns:
@@ -24,7 +24,8 @@ def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
 
 
 def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
-    """Yield the guests that stop in the planned turns."""
+    """Yield the overview's row for each guest that is shut down or restarted for the planned
+    reboots."""
     for turn in plan.turns:
         yield from (_make_shutdown_row(name, turn.node) for name in turn.shut_down)
         for each in turn.evacuation.vms:
@@ -53,8 +54,9 @@ def list_staying(
 def list_later_downtimes(
     cluster: Cluster, plan: RollingRebootPlan, homes: Mapping[str, str]
 ) -> Iterator[Row]:
-    """Yield the guests that a continued rolling reboot stops on their way home, or in a turn that
-    is not planned yet. `homes`: where the VMs were when the current turn began."""
+    """Yield a row for each guest that a continued rolling reboot stops when moving it back, or for
+    a node that is not planned yet. `homes`: where the VMs ran before the current node was
+    evacuated."""
     reboot, live = plan.reboot, dict(plan.reboot.targets)
     for name in dict.fromkeys((*reboot.shut_down, *reboot.restarted)):
         vm = cluster.vm(name)

@@ -124,9 +124,10 @@ async def run_rolling_reboot(
     *,
     policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
-    """Carry out a plan that the operator has confirmed, up to its end or its first pause.
+    """Carry out a confirmed rolling reboot, up to its end or its first pause.
 
-    Raises `Refused` if no node was touched; `WorkflowFailed` afterwards, which says how it stands.
+    Raises `Refused` if no node was touched; afterwards `WorkflowFailed`, with the state of the
+    nodes.
     """
     if not plan.turns:
         raise Refused("no node can be rebooted")
@@ -164,8 +165,8 @@ async def continue_rolling_reboot(
 
 
 async def end_rolling_reboot(run: Run) -> None:
-    """Give up the rolling reboot whose entry `run` has. Its marks are removed; the nodes stay as
-    they are. Raises what `unprotect` raises."""
+    """Give the rolling reboot up: delete its node attributes and close its journal entry, but leave
+    nodes and VMs as they are. Raises what `unprotect` raises."""
     await unprotect(run)
     await _remove_marks(run)
     run.entry.close("given up")
@@ -175,14 +176,14 @@ async def end_rolling_reboot(run: Run) -> None:
 
 
 async def _remove_marks(run: Run) -> None:
-    """Remove this rolling reboot's mark from every node that still has it."""
+    """Delete this rolling reboot's node attribute from every node that still has it."""
     for command in plan_unmarking(run.cluster, run.entry):
         await _remove_mark(run, command)
 
 
 async def _remove_mark(run: Run, command: Command) -> None:
-    """Journal the cluster's fingerprint, and remove a node's mark. Without marks, a later run
-    recognizes the cluster only by a fresh fingerprint."""
+    """Delete a node's rolling-reboot attribute. Journal the cluster's fingerprint first, by which a
+    later run recognizes the cluster without such attributes."""
     run.entry.note(Stage.CLEARING, "the cluster as it is now", fingerprint=fingerprint(run.cluster))
     await run.change(command, Stage.CLEARING)
     await run.backend.refresh()
@@ -216,7 +217,7 @@ class _Round:
         self._run = replace(run, terms=MigrationTerms(policy, risks=run.terms.risks), forecasts=())
 
     async def run(self) -> None:
-        """Take the remaining turns, up to the end or the next pause."""
+        """Reboot the remaining nodes one after the other, up to the end or the next pause."""
         node: str | None = None
         try:
             await self._mark_nodes()
@@ -240,8 +241,9 @@ class _Round:
             await self._fail(node, error)
 
     async def _fail(self, node: str | None, error: VmferryError) -> None:
-        """Raise the error with the state of the nodes and advice. If no turn has begun, remove the
-        marks and close the entry instead, and raise the error as it is."""
+        """Raise `WorkflowFailed` with the error, the state of the nodes, and advice. If no node was
+        touched yet, delete the rolling reboot's node attributes, close its journal entry, and raise
+        the error as it is."""
         if not any(list_notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
             await _remove_marks(self._run)
             self._entry.close(f"not begun: {error.what}")
@@ -279,11 +281,11 @@ class _Round:
         self._say_done(f"paused: {state}. `{GO_ON}` resumes it")
 
     def _say_done(self, text: str) -> None:
-        """Report the last line."""
+        """Report the final message of this run of the rolling reboot."""
         self._report(Progress("", Stage.DONE, text))
 
     def _say_step(self, text: str, step: TurnStep) -> None:
-        """Report the next step of a node's turn."""
+        """Report the step that begins on a node, such as its evacuation or reboot."""
         self._report(Progress("", Stage.PREPARING, text, turn=step))
 
     def _note(self, mark: Mark, node: str, text: str = "", **fields: Any) -> None:
@@ -291,8 +293,8 @@ class _Round:
         self._entry.note(mark, text or mark.value, node=node, **fields)
 
     async def _mark_nodes(self) -> None:
-        """Tell everybody which nodes are going to be rebooted. Raises `Refused` if another operator
-        has just done the same."""
+        """Set the node attribute that shows other operators which nodes are going to be rebooted.
+        Raises `Refused` if another operator has just done the same."""
         backend, mark = self._backend, self._reboot.mark
         await self._run.wait_for_migrations()
         left = list_nodes_left(backend.cluster, self._entry, self._own_node)
@@ -304,7 +306,8 @@ class _Round:
                 raise Refused(f"another rolling reboot is under way: {node.rolling_reboot}")
 
     async def _take_turn(self, node: str) -> Pause | None:
-        """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
+        """Evacuate, update and reboot one node, and bring its VMs back, skipping what is done.
+        Return the pause at which it stops, if any."""
         self._say_step(f"checking {node}", TurnStep(node))
         if not list_notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
@@ -352,7 +355,8 @@ class _Round:
         return True
 
     async def _empty_node(self, node: str) -> None:
-        """Bring the node into standby, with nothing on it."""
+        """Check that the node may leave service, shut down the VMs chosen for that, and evacuate it
+        into standby."""
         backend = self._backend
         if is_emptied(backend.cluster, self._entry, node):
             return
@@ -368,7 +372,8 @@ class _Round:
         await self._evacuate(plan, found, examined)
 
     def _note_beginning(self, node: str) -> None:
-        """Journal where the VMs and the promoted instances are, unless the turn has begun."""
+        """Journal where the VMs and promoted instances run before this node's evacuation, unless an
+        earlier run has."""
         if list_notes(self._entry, Mark.BEGUN, node):
             return
         cluster = self._backend.cluster
@@ -403,7 +408,8 @@ class _Round:
 
     @asynccontextmanager
     async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:
-        """Supervise one step, and measure its guests together: no forecast holds for hours."""
+        """Yield a run that supervises the migrations which these commands cause, with fresh
+        forecasts, since those of the plan may be hours old."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
         forecasts = await forecast_migrations(backend, journal, actions, self._run.terms)
@@ -446,7 +452,8 @@ class _Round:
             await self._run.on_node(command, Stage.MOVING)
 
     async def _return_to_service(self, node: str) -> None:
-        """End the standby, and bring everybody home who was there."""
+        """End the rebooted node's standby, start the VMs that were shut down for it, and move the
+        others back."""
         backend, restarted = self._backend, self._reboot.restarted
         await self._run.wait_for_migrations()
         returning = find_vms_away(backend.cluster, read_homes(self._entry, node))

@@ -38,8 +38,8 @@ _REPORT_EVERY_S = 60.0
 
 
 def name_current_log(entry: JournalEntry, node: str) -> str:
-    """Return the log of the running or the next attempt. A new attempt begins only after the
-    operator has been told that the last one failed."""
+    """Return the path of the log file for the node's running or next update. Each failed attempt
+    keeps its own file."""
     failures = len(list_notes(entry, Mark.UPDATE_FAILED, node))
     return name_log(read_reboot(entry).mark, node, failures + 1)
 
@@ -55,8 +55,9 @@ class NodeUpdate:
         self._unfinished_line = b""
 
     async def run(self, require_ready: Callable[[], Awaitable[object]]) -> None:
-        """Return once the update has exited with 0. `require_ready` is awaited before it is
-        started. Raises `WorkflowFailed`, and what `Writer.send` raises."""
+        """Start the node's update command unless an earlier run has, and relay its output until it
+        exits with 0. `require_ready` is awaited before it is started. Raises `WorkflowFailed`, and
+        what `Writer.send` raises."""
         node, entry = self._node, self._run.entry
         was_sent = find_update_mark(entry.notes, node) is Mark.UPDATING
         if not was_sent or (await self._read()).state is UpdateState.ABSENT:
@@ -92,7 +93,7 @@ class NodeUpdate:
             raise WorkflowFailed(what, fix=error.fix) from error
 
     async def _follow(self) -> UpdateReading:
-        """Report the output until the update is over, and return the last reading."""
+        """Relay the update command's output until it ends, and return its final state."""
         self._say(f"updating {self._node}")
         printed_at = reported_at = self._run.cluster.taken_at
         while True:
@@ -149,5 +150,5 @@ class NodeUpdate:
             self._run.report(Progress("", Stage.CHANGING, text, node=self._node, is_output=True))
 
     def _say(self, text: str) -> None:
-        """Report the state of the update as a step of the node's turn."""
+        """Report this text as the progress of the node's update."""
         self._run.report(Progress("", Stage.CHANGING, text, turn=TurnStep(self._node)))

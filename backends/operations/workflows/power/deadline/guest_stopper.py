@@ -64,7 +64,8 @@ class GuestStopper:
 
     @property
     def now(self) -> policy.Situation:
-        """All that the policy needs to know at this moment."""
+        """A snapshot for deciding what to send next: Pacemaker's state, each node's domains, the
+        stop order, and the elapsed time."""
         return policy.Situation(
             self._run.cluster,
             dict(self._sights),
@@ -93,6 +94,7 @@ class GuestStopper:
         reported: list[str] = []
 
         def have_ended() -> bool:
+            """Return whether no guest or node is left to wait for, and report those that are."""
             nonlocal reported
             awaited = policy.list_awaited(self.now)
             if awaited and awaited != reported and self._sights:
@@ -135,7 +137,8 @@ class GuestStopper:
             await asyncio.sleep(min(2 * (self._clock.now_s - began_s), _LONGEST_REST_S))
 
     async def _disable_vms(self) -> None:
-        """Disable the VMs, and again if a start that is still running enables some."""
+        """Set `target-role=Stopped` on the enabled VMs, if the CIB can be written. The first call
+        also reads the stop order and operations from the CIB."""
         run, clock = self._run, self._clock
         if self._rules is None:
             self._rules = protection.StopRules()  # in case they cannot be read
@@ -154,7 +157,8 @@ class GuestStopper:
         self._has_written = True
 
     def _list_edits(self, cluster: Cluster) -> edits.Write:
-        """Return the write that disables the VMs and, if possible, protects their stops."""
+        """Return the CIB write that disables the VMs and, if possible, gives their stops a longer
+        timeout and `on-fail=block`."""
         vms, owner = policy.list_vms_to_disable(self.now), self._run.life.owner
         stops = edits.stop_vms(cluster, owner, until=self._until, starts_by_itself=True, vms=vms)
         if self._rules is None or not self._may_protect:
@@ -165,7 +169,8 @@ class GuestStopper:
         return (*stops, *protection.protect_stops(cluster, enabled, self._rules, left_s))
 
     async def _send_due(self) -> None:
-        """Begin to send each command that is due, unless it is under way or was just answered."""
+        """Send in the background the commands that the guests need now, such as a shutdown, forced
+        stop or probe. Skip those that are under way or were just answered."""
         # The run on another node may have been the one to disable them.
         if self._disabled_s is None and not policy.list_vms_to_disable(self.now):
             self._disabled_s = self._clock.now_s

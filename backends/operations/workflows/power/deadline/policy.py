@@ -65,15 +65,15 @@ def list_host_names(cluster: Cluster) -> list[str]:
 
 
 def is_cut_off(cluster: Cluster) -> bool:
-    """Return whether a majority may be running elsewhere. Nothing is written then: this CIB could
-    replace the majority's later, and stop its VMs. A minority starts no guest anyway."""
+    """Return whether this partition lacks quorum while unclean nodes may form a majority elsewhere.
+    Its CIB must not be changed then: it could replace the majority's later, and stop their VMs."""
     is_minority = cluster.quorum is False and cluster.no_quorum_policy != "ignore"
     return is_minority and any(node.unclean for node in cluster.nodes)
 
 
 def list_vms_to_disable(now: Situation) -> list[VM]:
-    """Return the enabled VMs that can be disabled now. Include the VMs that Pacemaker leaves alone:
-    a probe, or the end of a maintenance, would start them again."""
+    """Return the enabled VMs that can get `target-role=Stopped` now. Unmanaged VMs are included,
+    since a probe or the end of a maintenance mode would start them again."""
     if is_cut_off(now.cluster):
         return []
     enabled = (vm for vm in now.cluster.vms if not vm.is_disabled and not vm.orphan)
@@ -81,12 +81,14 @@ def list_vms_to_disable(now: Situation) -> list[VM]:
 
 
 def _lacks_libvirt(now: Situation, node: str) -> bool:
-    """Return whether a stop would fail on this node."""
+    """Return whether the node answers but its libvirt does not, so that a VM's stop would fail
+    there."""
     return node in now.answers and not now.answers[node].has_libvirt
 
 
 def list_due_commands(now: Situation, node: str) -> Iterator[Command]:
-    """Yield what has to be sent to a node."""
+    """Yield the commands that a node needs now to end its guests: clean shutdowns, a start of
+    libvirt if it is down, or forced stops once the time is up."""
     sight = now.sights.get(node)
     if sight is None:
         return
@@ -152,7 +154,8 @@ def _is_only_instance(now: Situation, node: str, domain: str) -> bool:
 
 
 def _waits_for_turn(now: Situation, vm: VM) -> bool:
-    """Return whether the VM waits for its agent's head start, or for what has to stop before it."""
+    """Return whether it is too early to press the guest's power button: the resource agent gets a
+    few seconds to act first, or a resource that has to stop earlier is still active."""
     has_pacemaker = now.cluster.stale_pacemaker() is None
     if has_pacemaker and now.now_s < now.disabled_s + HEAD_START_S:
         return True
@@ -171,7 +174,8 @@ def list_stopping_services(cluster: Cluster) -> list[str]:
 
 
 def list_due_probes(now: Situation) -> Iterator[Command]:
-    """Yield probes for ended guests that Pacemaker takes for active. They hold up their storage."""
+    """Yield probes for the VMs whose guests have ended, but that Pacemaker considers active and
+    cannot stop. Until then it would not stop their storage."""
     for domain, vm in now.vms.items():
         if domain in now.places or not vm.is_disabled or vm.id in now.cluster.busy_resources:
             continue
@@ -203,7 +207,7 @@ def list_doubtful_nodes(now: Situation) -> list[str]:
 
 
 def _is_doubtful(now: Situation, name: str) -> bool:
-    """Return whether this node is silent, and may still run guests."""
+    """Return whether this node does not answer, and may still run guests."""
     if sight := now.sights.get(name):
         return sight.is_silent and bool(sight.domains)
     node = now.cluster.node(name)
@@ -211,7 +215,8 @@ def _is_doubtful(now: Situation, name: str) -> bool:
 
 
 def list_running(now: Situation) -> list[str]:
-    """Return the guests that are known to run. Pacemaker knows those of a member without SSH."""
+    """Return the guests that are known to run: by the nodes' answers, or by Pacemaker's state for a
+    member that does not answer."""
     running = {*map(now.name_of, now.places)}
     if now.cluster.stale_pacemaker() is None:
         members = {node.name for node in now.cluster.nodes if node.state not in LOST}
@@ -221,7 +226,8 @@ def list_running(now: Situation) -> list[str]:
 
 
 def list_awaited(now: Situation) -> list[str]:
-    """Return the guests and nodes for whose sake the storage has to stay."""
+    """Return the guests that may still run and the nodes that have not answered, which the shutdown
+    waits for before it stops the storage."""
     awaited = {*list_running(now)}
     times = now.times
     if now.now_s < times.ask_all_s:

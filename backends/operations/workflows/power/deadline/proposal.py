@@ -22,7 +22,8 @@ _ATTENDED_PLAN_S = 20.0
 async def propose_in_time(
     context: Context, options: ShutdownOptions, outcome: Outcome
 ) -> Proposal[ShutdownPlan]:
-    """Plan for a short time, or do without a plan. The run fills `outcome` in."""
+    """Propose a shutdown with a deadline. If planning fails or takes too long, the proposal has no
+    details, but still runs. Its run writes the result into `outcome`."""
     within_s = options.within_s
     assert within_s is not None
 
@@ -46,6 +47,8 @@ async def propose_in_time(
     )
 
     async def add_plan() -> None:
+        """Plan the shutdown in detail, and add its commands and warnings to the proposal for
+        display."""
         nonlocal proposal
         planned = await propose_shutdown(context, options)
         # Only what is shown is taken over, and nothing that is checked or needs consent.

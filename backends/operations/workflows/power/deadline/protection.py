@@ -56,7 +56,8 @@ def read_stop_rules(cib: bytes) -> StopRules:
 def protect_stops(
     cluster: Cluster, vms: Iterable[VM], rules: StopRules, left_s: float
 ) -> Iterator[Command]:
-    """Yield the temporary edits for these VMs. `left_s`: the time until guests are forced off."""
+    """Yield the temporary edits that extend these VMs' stop timeouts, and replace `on-fail=fence`
+    by `block`. `left_s`: the time until guests are forced off."""
     members = {node.name for node in cluster.nodes if node.state not in LOST}
     for vm in vms:
         if members.isdisjoint(vm.nodes) and vm.id not in cluster.busy_resources:
@@ -83,7 +84,8 @@ def _override_operation(
 
 
 def list_spent_records(cluster: Cluster) -> list[Record]:
-    """Return the overrides that can be reverted, whichever run has written them."""
+    """Return the CIB records of a shutdown's temporary timeouts and `on-fail=block` that can be
+    reverted, because their VMs have stopped and have no failed stop or monitor."""
     # Pacemaker applies on-fail to a failure for as long as that is in the history.
     failed = {each.resource for each in cluster.failures if each.task in ("stop", "monitor")}
     spent = []
@@ -95,7 +97,8 @@ def list_spent_records(cluster: Cluster) -> list[Record]:
 
 
 def list_failure_probes(cluster: Cluster) -> Iterator[Command]:
-    """Yield the probes that clear the failures of stopped VMs, so that their overrides can end."""
+    """Yield the probes that clear the failures of stopped VMs, so that their temporary
+    `on-fail=block` can be reverted without a fencing."""
     for record in cluster.records:
         vm = cluster.vm(record.resource)
         if vm and vm.is_disabled and not vm.nodes and _is_override(vm, record):
@@ -104,8 +107,8 @@ def list_failure_probes(cluster: Cluster) -> Iterator[Command]:
 
 
 def _is_override(vm: VM, record: Record) -> bool:
-    """Return whether the record is a shutdown's override. That of a move sets options only on
-    `migrate_to` and `migrate_from`."""
+    """Return whether these temporary settings come from a shutdown: they change another operation
+    of the VM than `migrate_to` and `migrate_from`."""
     migrations = (vm.settings.migrate_to, vm.settings.migrate_from)
     of_moves = {None, *(dict(each)["id"] for each in migrations if each)}
     return any(each.operation not in of_moves for each in record.settings)

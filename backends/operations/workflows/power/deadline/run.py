@@ -114,7 +114,9 @@ class TimedShutdown:
     # Storage and marks
 
     async def _stop_resources(self) -> bool:
-        """Stop the storage unless a guest still needs it. Return whether all that is done."""
+        """Take the steps after the guests, as far as requested: stop the storage, save the nodes'
+        state in the CIB, and revert the temporary stop options. Return whether the storage has
+        stopped, or did not have to."""
         depth = self._options.depth
         steps = []  # They write in this order, so that the storage gets the most time.
         if depth >= Depth.STORAGE and not policy.list_running(self._guests.now):
@@ -145,6 +147,7 @@ class TimedShutdown:
         failure = None
 
         async def insist() -> None:
+            """Repeat the step until it succeeds, and keep its last failure."""
             nonlocal failure
             while True:
                 failure = await attempt(step())
@@ -153,6 +156,7 @@ class TimedShutdown:
                 await asyncio.sleep(_RETRY_AFTER_S)
 
         async def watch() -> None:
+            """Wait until the CIB can no longer be written, or the step's time is over."""
             await self._clock.wait(self._cannot_write, end_s)
 
         if self._cannot_write() or self._clock.now_s >= end_s:
@@ -171,10 +175,13 @@ class TimedShutdown:
         return not any(each.has_pacemaker for each in self._guests.now.answers.values())
 
     async def _end_protection(self) -> None:
-        """Revert the overrides of the stops, once Pacemaker has seen the guests end."""
+        """Revert the VMs' temporary stop timeouts and `on-fail=block`, once Pacemaker has seen the
+        guests end."""
         run = self._run
 
         def has_caught_up() -> bool:
+            """Return whether Pacemaker sees the disabled VMs of the answering nodes as stopped,
+            with no failure left to clear."""
             # The VMs of a lost node stay active until it is fenced, which may never happen.
             seen = self._guests.now.answers.keys()
             is_active = any(vm.is_disabled and seen & vm.nodes for vm in run.cluster.vms)
@@ -186,7 +193,8 @@ class TimedShutdown:
             await run.during_copy(lambda _: (), Stage.CLEARING, taken_back=list_spent_records)
 
     async def _stop_storage(self) -> None:
-        """Disable the services once no guest runs, and wait until they have stopped."""
+        """Disable the storage and the other remaining resources once no guest runs, and wait until
+        they have stopped."""
         run = self._run
         write = partial(
             edits.stop_services, owner=run.life.owner, until=self._until, starts_by_itself=True
@@ -203,7 +211,8 @@ class TimedShutdown:
         await run.until(lambda now: not policy.list_stopping_services(now))
 
     async def _mark_nodes(self) -> None:
-        """Remember the services of the empty nodes, and then disable Pacemaker at their boot."""
+        """Save in the CIB which cluster services are enabled on each node without guests, and then
+        disable Pacemaker at boot there."""
         run = self._run
         empty = policy.list_empty_nodes(self._guests.now)
         await self._clock.wait(lambda: self._units.keys() >= {*empty}, self._clock.times.force_s)
@@ -224,7 +233,8 @@ class TimedShutdown:
             await nodes.try_round(run, nodes.plan_disabling(run.cluster, marks))
 
     def _make_node_mark(self, node: str) -> NodeMark:
-        """Return the node's mark, with its cluster services and its guests without a resource."""
+        """Return what the CIB keeps of a node for the next start: its cluster services, and its
+        guests without a resource."""
         vms, homes = self._guests.now.vms, self._guests.homes
         guests = sorted(name for name in homes.keys() - vms.keys() if homes[name] == node)
         if any(vm.domain is None and vm.id not in homes for vm in vms.values()):
@@ -266,6 +276,8 @@ class TimedShutdown:
         """Send each command to its node, and return the nodes on which it has not succeeded."""
 
         async def send(command: Command) -> None:
+            """Send one command to its node. Raises `WorkflowFailed` if it fails while the node
+            still answers."""
             failure = await attempt(nodes.send_rounds(self._run, [[command]]))
             if failure and await read_boot_id(self._run.backend, command.node or ""):
                 self._note(f"continuing after an error ({failure})")
@@ -302,7 +314,8 @@ class TimedShutdown:
     async def _power_off_in_order(
         self, names: Sequence[str], words: Sequence[str]
     ) -> dict[str, str]:
-        """Power off these nodes, and those that vmferry needs last. Return the failures by node."""
+        """Power off these nodes, ending with those that vmferry connects through or runs on. Return
+        the failures by node."""
         clock = self._clock
         by_id = {found: name for name, found in self._boot_ids.items() if found}
         own = by_id.get(self._run.backend.own_boot_id() or "")

@@ -23,7 +23,8 @@ class Timetable(Struct, frozen=True):
 
 
 def make_timetable(within_s: float) -> Timetable:
-    """Give the guests all the time, except a reserve for storage, Pacemaker and the nodes."""
+    """Divide the time until the deadline among a shutdown's steps. The guests get all but a reserve
+    for storage, Pacemaker and the nodes."""
     reserve_s = min(within_s / 3, _LONGEST_RESERVE_S)
     force_s = within_s - reserve_s
     return Timetable(

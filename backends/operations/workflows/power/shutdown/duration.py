@@ -45,7 +45,8 @@ class Duration(Struct, frozen=True):
 
     @property
     def sufficient_s(self) -> float:
-        """The shortest round deadline that fits."""
+        """The shortest deadline, rounded up to half a minute, that gives the guests their full stop
+        timeouts."""
         steps = max(1, math.ceil(self.guests_s / _DEADLINE_STEP_S))
         while not self.fits(steps * _DEADLINE_STEP_S):
             steps += 1
@@ -58,8 +59,8 @@ def estimate_duration(
     guests: Mapping[str, Collection[str]],
     services: Mapping[str, Collection[str]],
 ) -> Duration:
-    """Add up the stop timeouts along the orders. `guests` and `services`: what has to stop, with
-    its nodes."""
+    """Estimate the longest duration of a shutdown, by adding up the stop timeouts along the order
+    constraints. `guests` and `services`: what has to stop, with its nodes."""
     rules = _StopRules(read_shared(cib), cluster)
     first, later = dict(guests), {}
     for name, nodes in services.items():
@@ -105,7 +106,8 @@ class _StopRules:
         return set(self._dependencies.ordered_after(name))
 
     def schedule(self, stops: Mapping[str, Collection[str]]) -> dict[str, float]:
-        """Return when each of these stops has ended at the latest."""
+        """Return after how many seconds each resource has stopped at the latest, given the stop
+        timeouts, order constraints and limits on parallel actions."""
         waiting = {name: self.list_waiting(name) for name in stops}
         pools = [(names, [0.0] * size) for names, size in self._list_limits(stops)]
         turns_s: dict[str, float] = {}

@@ -21,8 +21,8 @@ def can_resume(vm: VM) -> bool:
 
 
 def plan_resume(cluster: Cluster) -> dict[str, Command]:
-    """Return a command for each paused VM that is about to stop. It would ignore its power
-    button."""
+    """Return, by VM, the command that resumes or wakes each paused guest that is about to stop. A
+    paused guest would ignore its power button."""
     resumes = {}
     for vm in edits.list_due_vms(cluster):
         if vm.node and can_resume(vm):
@@ -33,7 +33,8 @@ def plan_resume(cluster: Cluster) -> dict[str, Command]:
 
 
 def list_forced(before: Cluster, now: Cluster) -> list[str]:
-    """Return the VMs that have stopped in between, and whose agent has cut the power."""
+    """Return the VMs that have stopped between the two states, and took so long that VirtualDomain
+    has forced them off."""
     forced = []
     for earlier in before.vms:
         vm, limit_s = now.vm(earlier.id), earlier.shutdown_limit_s

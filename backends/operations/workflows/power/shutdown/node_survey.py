@@ -68,7 +68,8 @@ async def survey_nodes(backend: Backend) -> Survey:
 
 
 async def _ask_nodes(backend: Backend) -> tuple[dict[str, Facts], tuple[str, ...]]:
-    """Return the answers by node, and the absent nodes. An incomplete answer gets a second try."""
+    """Ask all nodes about their guests and services, twice if an answer is incomplete. Return the
+    answers by node, and the unreachable nodes that are outside the cluster."""
     asked = (DOMAINS, PROCESSES, *_list_service_probes())
     names = [node.name for node in list_hosts(backend.cluster)]
     answers = dict(await backend.examine(dict.fromkeys(names, asked)))

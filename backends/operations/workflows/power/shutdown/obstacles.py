@@ -22,12 +22,12 @@ class EarlyEnd(IntEnum):
 
     @property
     def reached(self) -> Depth | None:
-        """The last step that is complete by then."""
+        """The last step that a shutdown has completed if it ends at this point."""
         return _REACHED.get(self)
 
     @property
     def text(self) -> str:
-        """The words for it, in the plan and in the last line alike."""
+        """The words for where the shutdown ends, such as "after the guests"."""
         return _TEXTS[self]
 
 
@@ -90,11 +90,11 @@ class Obstacle(Struct, frozen=True):
 
     @property
     def end(self) -> EarlyEnd:
-        """Where it ends a shutdown that does not handle it."""
+        """The point at which this obstacle ends a shutdown that does not handle it."""
         return _ENDS.get(self.kind, EarlyEnd.REFUSED)
 
     def concerns(self, depth: Depth) -> bool:
-        """Return whether a shutdown of this depth comes to it."""
+        """Return whether a shutdown that goes as far as `depth` meets this obstacle."""
         return self.end.reached is None or self.end.reached < depth
 
 

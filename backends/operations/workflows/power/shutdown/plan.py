@@ -49,7 +49,8 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def reaches(self) -> Depth | None:
-        """The last step that it will complete on all nodes."""
+        """The last step (guests, storage, Pacemaker or nodes) that the shutdown will complete on
+        all nodes."""
         if self.duration is None:
             return None  # It is refused, or there was no time to plan it.
         # A deadline that is too short is kept all the same, at the cost of the guests.
@@ -58,7 +59,7 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def attempts(self) -> Depth:
-        """The last step that it will begin."""
+        """The last step (guests, storage, Pacemaker or nodes) that the shutdown will begin."""
         end = self.early_end
         if end is None or end is EarlyEnd.AFTER_PACEMAKER:
             return self.options.depth
@@ -75,8 +76,8 @@ class ShutdownPlan(Struct, frozen=True):
 
     @property
     def disables_pacemaker(self) -> bool:
-        """Whether it may disable Pacemaker at boot. Without quorum, the mark by which a start
-        enables it again may be lost."""
+        """Whether the shutdown may disable Pacemaker at boot. That needs a writable CIB and quorum,
+        or the note to enable it again could be lost."""
         return self.can_write and all(each.kind is not Kind.NO_QUORUM for each in self.obstacles)
 
     def list_names(self, kind: Kind) -> list[str]:
@@ -85,7 +86,8 @@ class ShutdownPlan(Struct, frozen=True):
 
 
 def describe_unhandled(plan: ShutdownPlan) -> Iterator[Remark]:
-    """Return a remark for each obstacle that stays. The first says where the shutdown will end."""
+    """Return a remark for each obstacle that the shutdown cannot get past. The first says where the
+    shutdown will end."""
     end = plan.early_end
     texts = [each.text for each in sorted(plan.unhandled, key=lambda each: each.end)]
     if end is not None:
@@ -96,7 +98,8 @@ def describe_unhandled(plan: ShutdownPlan) -> Iterator[Remark]:
 def describe_steps(
     cluster: Cluster, survey: Survey, plan: ShutdownPlan, order: Sequence[str], *, has_guests: bool
 ) -> Iterator[str]:
-    """Yield the steps that will be taken. `order`: the nodes to power off."""
+    """Yield a sentence for each step that the shutdown will take. `order`: the nodes to power
+    off."""
     depth = plan.attempts
     if has_guests:
         yield "the guests shut down in the order of their constraints, and none migrates"
@@ -131,8 +134,8 @@ def describe_time(plan: ShutdownPlan) -> Iterator[str]:
 
 
 def list_warnings(cluster: Cluster, plan: ShutdownPlan, stopped: Sequence[str]) -> Iterator[str]:
-    """Warn of the obstacles that are handled, and of guests that get little time or lose their
-    order."""
+    """Warn of the obstacles that the shutdown gets past, and of guests that get little time or are
+    stopped out of order."""
     for each in plan.obstacles:
         if each.handling is not None:
             yield f"{each}; {each.handling}"

@@ -57,7 +57,8 @@ def list_active_vms(cluster: Cluster) -> list[str]:
 
 
 def list_active_services(cluster: Cluster) -> list[str]:
-    """Return the services that run or have a pending operation."""
+    """Return the storage and other non-VM resources to stop that still run, or have a pending
+    operation."""
     return [each.id for each in edits.list_services_to_stop(cluster) if each.roles or each.pending]
 
 

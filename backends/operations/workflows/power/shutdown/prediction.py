@@ -37,7 +37,8 @@ _BEYOND_HELP = (Kind.NO_LOGIN, Kind.SILENT_NODE, Kind.NOT_PERMITTED, Kind.TOO_LI
 
 
 def list_obstacles(cluster: Cluster, survey: Survey, options: ShutdownOptions) -> list[Obstacle]:
-    """Return the obstacles that can be told without the scheduler."""
+    """Return the obstacles to a shutdown that the cluster's state and the nodes' answers show,
+    without a simulation."""
     vms = [vm.id for vm in cluster.vms if edits.why_unstoppable(cluster, vm)]
     services = [each for each in edits.list_services_to_stop(cluster) if each.roles]
     staying = [*vms, *(each.id for each in services if preconditions.why_service_stays(each))]
@@ -56,7 +57,8 @@ def list_obstacles(cluster: Cluster, survey: Survey, options: ShutdownOptions) -
 
 
 def _list_handled(cluster: Cluster, survey: Survey, options: ShutdownOptions) -> Iterator[Obstacle]:
-    """Yield what even a shutdown without a deadline gets past."""
+    """Yield the obstacles that any shutdown deals with by itself: running migrations, paused
+    guests, and absent nodes."""
     if names := tuple(each.vm for each in cluster.migrations):
         text = f"the migration of {some_of(names)} is running"
         yield Obstacle(Kind.MIGRATION, text, names, handling="the shutdown waits for its end")
@@ -78,7 +80,8 @@ def _list_handled(cluster: Cluster, survey: Survey, options: ShutdownOptions) ->
 def list_blocked(
     cluster: Cluster, actions: Sequence[Action], known: Iterable[Obstacle]
 ) -> list[Obstacle]:
-    """Return the stops that the scheduler cannot carry out, except those that are known."""
+    """Return obstacles for the resources whose stops the simulation shows as blocked, unless a
+    `known` obstacle names them."""
     kinds = (Kind.UNSTOPPABLE_VM, Kind.UNSTOPPABLE_RESOURCE)
     named = {name for each in known if each.kind in kinds for name in each.names}
     blocked = {e.primitive for e in actions if e.kind is ActionKind.STOP and e.is_blocked} - named
@@ -103,7 +106,8 @@ def judge_time(duration: Duration, within_s: float | None) -> Iterator[Obstacle]
 
 
 def apply_deadline(obstacles: Iterable[Obstacle], options: ShutdownOptions) -> Iterator[Obstacle]:
-    """Yield each obstacle with what the deadline, if there is one, does about it."""
+    """Yield each obstacle, with how a shutdown with a deadline gets past it. Without a deadline,
+    they are unchanged."""
     for each in obstacles:
         if options.within_s is None or each.kind in _BEYOND_HELP:
             yield each

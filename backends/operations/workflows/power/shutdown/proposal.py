@@ -54,7 +54,8 @@ async def propose_shutdown(context: Context, options: ShutdownOptions) -> Shutdo
 
 
 def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
-    """Return the part of a proposal for which no node has to answer."""
+    """Return the bare proposal of a shutdown, with its title and confirmation word, without asking
+    any node."""
     return Proposal(
         context=context,
         plan=plan,
@@ -133,7 +134,8 @@ async def _complete(draft: ShutdownProposal) -> ShutdownProposal:
 
 
 def _waive_consent(proposal: ShutdownProposal) -> ShutdownProposal:
-    """Turn the losses into warnings, since an empty battery would cause them too."""
+    """Turn the guests' losses of state into warnings that need no confirmation. This is for a
+    shutdown with a deadline, where the power cut would cause them anyway."""
     plan = add_obstacles(proposal.plan, list_losses(proposal))
     losses = (f"{e}; {e.handling}" for e in plan.obstacles if e.kind is Kind.STATE_LOSS)
     warnings = (*losses, *proposal.briefing.warnings)
@@ -155,7 +157,8 @@ def list_losses(proposal: ShutdownProposal) -> list[Obstacle]:
 async def _plan_stops(
     backend: Backend, cluster: Cluster, plan: ShutdownPlan
 ) -> tuple[ShutdownPlan, Sequence[Action]]:
-    """Add the writes, and the obstacles that they meet. Also return what Pacemaker will do."""
+    """Return the plan with the CIB writes that stop VMs and storage, and any obstacles to them.
+    Also return Pacemaker's predicted actions."""
     depth, owner = plan.attempts, new_owner("", "TIME")
     until, by_itself = plan.options.depth.name.lower(), plan.options.within_s is not None
     writes = edits.stop_vms(cluster, owner, until=until, starts_by_itself=by_itself)
@@ -241,7 +244,8 @@ async def _order_power_offs(
 def _plan_later_steps(
     cluster: Cluster, survey: Survey, plan: ShutdownPlan, order: Sequence[str]
 ) -> list[Command]:
-    """Return the commands that mark the nodes, stop the cluster services, and power off."""
+    """Return the commands that save the nodes' state in the CIB, disable and stop the cluster
+    services, and power off."""
     if plan.attempts < Depth.PACEMAKER:
         return []
     out_of_reach = _list_left_on(plan, Kind.NO_LOGIN, Kind.SILENT_NODE)

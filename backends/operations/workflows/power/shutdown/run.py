@@ -48,7 +48,8 @@ _IDLE_S = 30.0
 async def shut_down_carefully(
     options: ShutdownOptions, planned: Sequence[Command], run: Run
 ) -> None:
-    """Carry out the shutdown. `planned`: the commands for which it needs permission."""
+    """Carry out a shutdown without a deadline, which ends early rather than harm a guest.
+    `planned`: the commands for which it needs permission."""
     shutdown = _Shutdown(options, planned, run)
     try:
         await shutdown.carry_out()
@@ -129,8 +130,8 @@ class _Shutdown:
         run.say(Stage.DONE, f"{result}. `{START_CLUSTER}` starts the cluster again")
 
     async def _stop_resources(self, run: Run) -> Survey:
-        """Stop the guests, then the storage, and mark the nodes, as far as the operator has asked.
-        Return the last survey of the nodes."""
+        """Stop the guests, then the storage, and save the nodes' state in the CIB, as far as the
+        operator has asked. Return the last survey of the nodes."""
         owner, depth = run.life.owner, self._options.depth
         await self._stop_guests(run)
         survey = await _require_no_guests(run)

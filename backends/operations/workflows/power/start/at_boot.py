@@ -13,7 +13,8 @@ NOT_SHUT_DOWN = "the cluster is not shut down"
 
 
 def why_needless(cluster: Cluster, own: str | None) -> str | None:
-    """Return why this boot starts nothing. `own`: the node that has booted, if that is known."""
+    """Return why a node's boot should not start the cluster automatically, or `None` if it should.
+    `own`: the node that has booted, if that is known."""
     marks = cluster.shutdown
     if not marks:
         return NOT_SHUT_DOWN
@@ -34,7 +35,8 @@ def has_automatic_resources(cluster: Cluster) -> bool:
 
 
 def list_reserved(cluster: Cluster) -> list[str]:
-    """Return the marked resources that only an operator may start."""
+    """Return the resources of the shutdown that only an operator may start, and not a node's
+    boot."""
     return [m.resource for m in cluster.shutdown.resources if not m.stamp.starts_by_itself]
 
 
@@ -45,14 +47,15 @@ def is_past_waiting(cluster: Cluster) -> bool:
 
 
 def list_outsiders(cluster: Cluster) -> list[str]:
-    """Return the marked nodes that were outside the cluster, and stay there. Where Pacemaker was
-    enabled, any boot would have ended that."""
+    """Return the nodes that a start at boot leaves alone: they were outside the cluster before the
+    shutdown, and did not have Pacemaker enabled."""
     marks = cluster.shutdown.nodes
     return [each.node for each in marks if each.node in each.stamp.absent and not each.was_enabled]
 
 
 def may_join(cluster: Cluster, name: str, boot_ids: Mapping[str, str | None]) -> bool:
-    """Return whether Pacemaker may be started on this node, which is outside the cluster."""
+    """Return whether a start at boot may start Pacemaker on this node: only if the shutdown or a
+    power cut took it out of the cluster, and not a fencing or an operator."""
     mark, stamp = cluster.shutdown.node(name), cluster.shutdown.stamp
     if mark is not None and not mark.stamp.is_resumed:
         return name not in list_outsiders(cluster)
@@ -70,6 +73,7 @@ def _was_fenced(cluster: Cluster, name: str) -> bool:
 
 
 def are_too_few(cluster: Cluster, silent: Collection[str]) -> bool:
-    """Return whether most members are missing. They may have a newer CIB, and run the VMs."""
+    """Return whether there is no quorum, and most members do not answer. They may have a newer CIB,
+    and run the VMs."""
     members = list_members(cluster)
     return not has_quorum(cluster) and 2 * len({*members} & {*silent}) > len(members)

@@ -15,8 +15,9 @@ from backends.operations.workflows.power.edits import list_disabled
 
 
 async def revert_leftovers(run: Run) -> None:
-    """Revert abandoned settings while their resources are still disabled. A hold would keep its VM
-    down, and the constraint of a move would start it on another node."""
+    """Revert the temporary settings of abandoned operations while their resources are still
+    disabled. A maintenance mode would keep its VM down, and a move's location constraint would
+    start it on another node."""
     await run.backend.with_domains()  # It also waits until the heartbeats have been read.
     records = _list_leftovers(run.cluster)
     if not records:
@@ -30,14 +31,16 @@ async def revert_leftovers(run: Run) -> None:
 
 
 def _list_leftovers(cluster: Cluster) -> list[Record]:
-    """Return the abandoned records of the resources that the shutdown keeps stopped."""
+    """Return the CIB records of temporary settings that abandoned operations have left on the
+    resources which the shutdown keeps stopped."""
     stopped = list_disabled(cluster).keys() - {vm.id for vm in cluster.vms if vm.nodes}
     abandoned = (each for each in cluster.records if each.is_abandoned and not each.unreadable)
     return [each for each in abandoned if each.resource in stopped]
 
 
 def _list_edits(cluster: Cluster) -> list[Command]:
-    """Return the ends of guards and constraints, which do not go with their records."""
+    """Return the edits that end the maintenance modes, and remove the location constraints, that
+    abandoned operations have left on their stopped VMs."""
     records = _list_leftovers(cluster)
     edits = [hold.end for hold in list_held(r for r in records if r.cause == r.resource)]
     for record in records:

@@ -72,7 +72,8 @@ class NodeStart:
         self._leave_out(outside, "it was not the shutdown that stopped Pacemaker there")
 
     def admit_latecomers(self) -> list[str]:
-        """Let the nodes take part that were left out but have joined since, and return them."""
+        """Include the nodes in the start again that were left out but have joined the cluster
+        since, and return them."""
         outside = readiness.list_outside(self._run.cluster, self.left_out)
         late = [name for name in self.left_out if name not in outside]
         self.names += late
@@ -80,7 +81,8 @@ class NodeStart:
         return late
 
     async def wait_for(self, find_missing: FindMissing) -> list[str]:
-        """Wait until nothing is missing, and return what still is when the time is up."""
+        """Poll `find_missing` until it returns nothing or the time is up, and return its last
+        result. Raises if a newer shutdown begins."""
 
         async def find() -> list[str]:
             self._require_current()
@@ -89,7 +91,8 @@ class NodeStart:
         return await nodes.wait_for(self._run, find, self._wait_s)
 
     async def require(self, find_missing: FindMissing) -> None:
-        """Wait until nothing is missing. Raises `WorkflowFailed` when the time is up."""
+        """Poll `find_missing` until it returns nothing. Raises `WorkflowFailed` when the time is
+        up."""
         if missing := await self.wait_for(find_missing):
             fix = "bring that up, or name the node or resource with --without"
             raise WorkflowFailed(self._describe_timeout(missing), fix=fix)
@@ -99,7 +102,8 @@ class NodeStart:
         return f"timed out after {span_text(self._wait_s)} waiting for {some_of(missing)}"
 
     async def _read_newest_cib(self) -> None:
-        """Look again, since a node that was late may have a newer CIB than the plan has seen."""
+        """Read the nodes' saved CIBs again, since a late node may have a newer one. Raises if a
+        node has missed the shutdown, or a newer shutdown has begun."""
         await self._run.backend.refresh_saved()
         await require_no_missed_shutdown(self._run.backend)
         self._require_current()
@@ -113,7 +117,7 @@ class NodeStart:
             self._run.say(Stage.FOLLOWING, text, is_note=True)
 
     def _list_outside(self) -> list[str]:
-        """Return the nodes that take part, and are not in the cluster yet."""
+        """Return the nodes of this start that have not joined the cluster yet."""
         return readiness.list_outside(self._run.cluster, self.names)
 
     async def _find_silent(self) -> list[str]:
@@ -131,8 +135,9 @@ class NodeStart:
 
 
 def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
-    """Return the commands that remove the marks of nodes that have rejoined. One with guests stays
-    until those have had their turn, but no longer lets a boot start Pacemaker."""
+    """Return the commands that delete the shutdown's node attribute from nodes that have rejoined.
+    If it lists guests that have yet to start, it is only changed so that a later boot does not
+    start Pacemaker."""
     due = []
     for mark in filter(None, map(cluster.shutdown.node, names)):
         if not mark.guests:
@@ -144,14 +149,15 @@ def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:
 
 
 def unmark(names: Collection[str], cluster: Cluster) -> list[Command]:
-    """Return the commands that remove the shutdown's marks from these nodes."""
+    """Return the commands that delete the shutdown's node attribute from these nodes."""
     return [
         node_commands.unmark_for_shutdown(name) for name in names if cluster.shutdown.node(name)
     ]
 
 
 async def require_no_missed_shutdown(backend: Backend) -> None:
-    """Raise `Refused` if the nodes that were shut down would stop guests by rejoining."""
+    """Raise `Refused` if VMs run on a node that has missed the shutdown, and the newer CIB of a
+    rejoining node would stop them."""
     if node := await backend.find_missed_shutdown():
         raise Refused(
             f"VMs run on a node that has missed the shutdown, and the newer CIB of {node} would "

@@ -58,7 +58,8 @@ def list_due(cluster: Cluster, plan: StartPlan) -> list[str]:
 
 
 def list_shutdowns(cluster: Cluster) -> frozenset[str]:
-    """Return the time of each shutdown that has left a mark in the CIB."""
+    """Return the time of each shutdown whose attributes are still on a resource or node in the
+    CIB."""
     marks = cluster.shutdown
     return frozenset(
         {m.stamp.since for m in marks.resources} | {m.stamp.since for m in marks.nodes}

@@ -59,7 +59,8 @@ async def propose_start(context: Context, options: StartOptions) -> Proposal[Sta
 
 
 async def _predict_targets(backend: Backend, plan: StartPlan) -> dict[str, str | None]:
-    """Return the node on which each due VM will start, or `None` if that is not known yet."""
+    """Return the node on which each VM that is still shut down will start, or `None` if that is not
+    known yet."""
     cluster, without = backend.cluster, plan.options.without
     homes = {vm: plan.homes[vm] for vm in list_due(cluster, plan)}
     hosts = {node.name for node in cluster.nodes if node.can_host}
@@ -76,7 +77,8 @@ async def _predict_targets(backend: Backend, plan: StartPlan) -> dict[str, str |
 async def _propose(
     context: Context, plan: StartPlan, targets: Mapping[str, str | None], sized: tuple[VM, ...]
 ) -> Proposal[StartPlan]:
-    """Return the proposal for this plan, with its commands. Its `misfits` stay stopped."""
+    """Return the proposal for this start of the cluster, with its commands. The VMs that lack
+    memory (`plan.misfits`) stay stopped."""
     cluster, options = context.backend.cluster, plan.options
     needs = await run_in_thread(readiness.read_needs, await context.backend.configuration())
     left = {row.vm for row in plan.misfits}

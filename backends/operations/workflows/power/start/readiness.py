@@ -28,8 +28,8 @@ def read_needs(cib: bytes) -> Needs:
 
 
 def plan_batches(vms: Collection[str], needs: Needs, size: int) -> list[list[str]]:
-    """Split the VMs so that none comes before what it needs. Those that need each other stay
-    together, even if they are more than `size`."""
+    """Split the VMs into batches of `size` to start, so that none starts before a VM that it
+    depends on. Those that need each other stay together, even if they are more than `size`."""
     closures = {vm: {vm, *needs.get(vm, ())}.intersection(vms) for vm in vms}
     batches: list[list[str]] = []
     planned: set[str] = set()
@@ -43,7 +43,8 @@ def plan_batches(vms: Collection[str], needs: Needs, size: int) -> list[list[str
 
 
 def list_expected_nodes(cluster: Cluster) -> list[str]:
-    """Return the nodes that were in use, and those that a new quorum would fence if absent."""
+    """Return the nodes that a start waits for: those in use before the shutdown, and those that a
+    new quorum would fence if absent."""
     names = {each.node for each in cluster.shutdown.nodes}
     names.update(*(each.nodes for each in cluster.shutdown.resources))
     if cluster.stale_pacemaker() or not cluster.quorum:
@@ -52,7 +53,8 @@ def list_expected_nodes(cluster: Cluster) -> list[str]:
 
 
 def list_outside(cluster: Cluster, names: Collection[str]) -> list[str]:
-    """Return those of these nodes that are not known to stay in the cluster."""
+    """Return those of these nodes that are out of the cluster or shutting down, or all of them if
+    Pacemaker does not answer."""
     is_silent = cluster.stale_pacemaker() is not None
     asked = (each for each in cluster.nodes if each.name in names)
     return [each.name for each in asked if is_silent or each.state in LOST or each.shutting_down]
@@ -98,7 +100,8 @@ def list_inactive_services(cluster: Cluster, needs: Needs, without: Collection[s
 def find_missing_services(
     cluster: Cluster, needs: Needs, without: Collection[str]
 ) -> Iterator[str]:
-    """Yield what ran before the shutdown, and does not run yet."""
+    """Name what the VMs still wait for: resources and promotions from before the shutdown, and
+    libvirt on their nodes."""
     hosts = {node.name for node in cluster.nodes if node.can_host and node.name not in without}
     promotions = [name for name, _ in list_promoted(cluster)]
     for mark, service in _list_awaited(cluster, needs, without):
@@ -113,7 +116,8 @@ def find_missing_services(
 
 
 def _list_missing_instances(cluster: Cluster, service: Resource, nodes: set[str]) -> list[str]:
-    """Name what has yet to start of a service that ran on these nodes. Other nodes will do."""
+    """Name the resource, or its clone instances, that ran on these nodes and have yet to start. An
+    instance on another node counts as started."""
     if not nodes:
         return []
     active = {node for node, _ in service.roles}

@@ -90,7 +90,8 @@ class _Start:
         """The resources that the VMs have not waited for any longer."""
 
     async def carry_out(self) -> None:
-        """Start Pacemaker, the services and the guests, remove the marks, and report."""
+        """Start Pacemaker, the storage and the guests, remove the shutdown's attributes from the
+        CIB, and report."""
         run = self._run
         not_enabled = await self._start_nodes()
         joined = [name for name in self._nodes.names if name not in not_enabled]
@@ -156,7 +157,8 @@ class _Start:
         return text
 
     async def _start_nodes(self) -> list[str]:
-        """Start Pacemaker. Return the nodes where enabling it failed, which keep their marks."""
+        """Start Pacemaker on the nodes, note in the CIB that the start has begun, and enable
+        Pacemaker at boot again. Return the nodes where enabling it failed."""
         run = self._run
         if self._options.is_at_boot:
             await self._nodes.start_available()
@@ -195,10 +197,13 @@ class _Start:
         return members or [*readiness.find_missing_services(cluster, self._needs, self._without)]
 
     async def _wait_while_services_start(self) -> None:
-        """Wait for the services, but go on without those that an idle cluster does not start."""
+        """Wait for the storage and other non-VM resources, but go on without those that an idle
+        Pacemaker does not start."""
         run, busy_at = self._run, time.monotonic()
 
         async def find_starting() -> list[str]:
+            """Name what the VMs still wait for, or nothing once Pacemaker has been idle for too
+            long."""
             nonlocal busy_at
             if not is_calm(run.cluster) or not readiness.has_quorum(run.cluster):
                 busy_at = time.monotonic()
@@ -259,12 +264,14 @@ class _Start:
         return faults | self._find_dependents(others, {*faults, *inactive})
 
     def _find_dependents(self, vms: Sequence[str], left: Collection[str]) -> dict[str, str]:
-        """Return those of these VMs that need one of the `left` resources, with the reason."""
+        """Return those of these VMs that depend on a resource that has not started (`left`), each
+        with the reason."""
         pairs = ((vm, first) for vm in vms for first in self._needs.get(vm, ()))
         return {vm: f"{first} has to start first" for vm, first in pairs if first in left}
 
     async def _start_batch(self, batch: Sequence[str], earlier: Collection[str]) -> dict[str, str]:
-        """Start these VMs, and return those that were refused. `earlier` were refused before."""
+        """Start these VMs together, or one by one if that is refused. Return the refused VMs with
+        the reasons. `earlier`: VMs refused before, whose dependents do not start either."""
         refused = self._find_dependents(batch, earlier)
         batch = [vm for vm in batch if vm not in refused]
         try:
@@ -282,9 +289,8 @@ class _Start:
         return refused
 
     async def _require_safe_start(self, batch: Sequence[str]) -> None:
-        """Raise `Refused` if a guest already runs, or would lose data or lack memory on another
-        node than its own. The marks stand in for the operation history, which has ended with the
-        cluster."""
+        """Raise `Refused` if one of these guests already runs or cannot start, or would lose data
+        or lack memory on another node than the one where it ran before the shutdown."""
         backend, homes = self._backend, self._plan.homes
         actions = await predict_side_effects(backend, edits.start_vms(batch, backend.cluster))
         for action in actions:
@@ -318,7 +324,8 @@ class _Start:
         return {vm: running.get(vm, self._plan.homes[vm]) for vm in due}
 
     def _require_no_new_shutdown(self) -> None:
-        """Raise `WorkflowFailed` if a shutdown has overtaken this start, and needs the marks."""
+        """Raise `WorkflowFailed` if a shutdown has begun since this start was planned or is still
+        running, or if somebody has stopped the VMs again."""
         cluster = self._run.cluster
         if why := cluster.shutdown.why_unreadable:
             raise WorkflowFailed(why)
@@ -345,14 +352,16 @@ class _Start:
         checked: Collection[str] = (),
         stage: Stage = Stage.CHANGING,
     ) -> None:
-        """Send a write, with safeguards for any migration that it causes. `checked`: the VMs whose
-        data `check` examines."""
+        """Send a CIB write unless a newer shutdown has begun, and supervise any migration that it
+        causes. `checked`: the VMs whose data `check` examines."""
         # The plan was made while the cluster was down, and could not know of any migration.
         run = replace(
             self._run, unchecked=checked, terms=MigrationTerms(self._proposal.context.policy)
         )
 
         def write_unless_overtaken(cluster: Cluster) -> Sequence[Command]:
+            """Return the write's commands. Raises `WorkflowFailed` if a newer shutdown has
+            begun."""
             self._require_no_new_shutdown()
             return write(cluster)
 
