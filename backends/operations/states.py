@@ -34,8 +34,8 @@ def is_busy(cluster: Cluster) -> bool:
 
 
 def is_calm(cluster: Cluster) -> bool:
-    """Return whether nothing is running or waits to be fenced. Until then, what Pacemaker does
-    about a failure may look like the effect of a change."""
+    """Return whether no action of Pacemaker runs, and no node awaits fencing. Until then, what it
+    does about a failure may look like the effect of a change."""
     return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
 
 

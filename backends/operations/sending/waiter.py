@@ -83,6 +83,7 @@ class Waiter(Struct, frozen=True):
         *,
         within_s: float,
         idle: bool = False,
+        meanwhile: Callable[[], Awaitable[object]] | None = None,
     ) -> VM:
         """Wait like `until` for a condition of one VM, and return that VM. If time runs out, raise
         `WorkflowFailed`, which names `what` was awaited."""
@@ -92,7 +93,7 @@ class Waiter(Struct, frozen=True):
             seen[:] = [require_vm(cluster, vm)]
             return condition(seen[0])
 
-        if await self.until(holds, within_s=within_s, idle=idle):
+        if await self.until(holds, within_s=within_s, idle=idle, meanwhile=meanwhile):
             return seen[0]
         raise WorkflowFailed(
             f"timed out after {self.backend.limit_s(within_s):.0f} s, waiting for {what}: "

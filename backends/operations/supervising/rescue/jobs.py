@@ -14,8 +14,9 @@ from msgspec import Struct
 
 from backends.analysis.op_history import last_operation
 from backends.backend import Backend
+from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import LOST, VM, Cluster, NodeState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.findings import Probe
@@ -24,6 +25,7 @@ from backends.model.text import with_reason
 from backends.operations.progress import ProgressCallback, Stage
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.mode import RescueMode
 
 MIGRATION_OUT = "Outgoing migration"
 NO_JOB = "None"
@@ -114,6 +116,31 @@ async def end_copy(run: Run, vm: VM, source: str) -> None:
                 said, said_at = text, now
         await asyncio.sleep(ASK_AGAIN_S)
         await run.backend.refresh()
+
+
+async def abort_forgotten_job(run: Run, intent: RescueIntent) -> None:
+    """Abort a migration that Pacemaker has lost track of, if its target is lost or an abort was
+    asked for.
+
+    A new DC does not know the running `migrate_to`, and asks the source for a monitor. That stays
+    pending until `migrate_to` has ended, which without a target takes its whole timeout (2.1.5).
+    """
+    cluster = run.cluster
+    vm = require_vm(cluster, intent.vm)
+    source, target = cluster.node(intent.source or ""), cluster.node(intent.target or "")
+    if source is None or source.state in LOST:
+        return
+    pending = {op.task for op in vm.history if op.pending and op.node == source.name}
+    if pending != {"monitor"}:
+        return
+    seems_lost = target is not None and target.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
+    is_target_lost = seems_lost and cluster.quorum is not False  # A minority cannot tell.
+    if not is_target_lost and intent.kind != RescueMode.ABORT:
+        return  # The guest may still arrive.
+    job = await ask_job(run.backend, source.name, vm.domain or vm.id)
+    if job.kind == MIGRATION_OUT:
+        await abort_job(run.about(vm.id), vm, source.name)
+        await asyncio.sleep(ABORT_AGAIN_S)
 
 
 async def abort_job(run: Run, vm: VM, source: str) -> bool:

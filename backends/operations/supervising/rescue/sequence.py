@@ -54,7 +54,7 @@ from backends.operations.supervising.rescue.holds import (
     record_holds,
     require_no_holds,
 )
-from backends.operations.supervising.rescue.jobs import end_copy
+from backends.operations.supervising.rescue.jobs import abort_forgotten_job, end_copy
 from backends.operations.supervising.rescue.location import (
     ENDED_WITHIN_S,
     MaintenanceEnded,
@@ -165,6 +165,7 @@ async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
         lambda vm: not is_pending(vm),
         "the end of the migration",
         within_s=ENDED_WITHIN_S,
+        meanwhile=partial(abort_forgotten_job, run, intent),
     )
     if was_started(intent.calls, ended):
         # The probe will delete the history that shows this.

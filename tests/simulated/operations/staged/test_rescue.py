@@ -125,6 +125,29 @@ async def test_vm_stays_held_while_its_job_survives_the_abort(backend, context, 
     assert is_held_and_running(backend)
 
 
+@pytest.mark.parametrize(
+    ("target", "quorum", "is_aborted"),
+    [(UNCLEAN, True, True), (UNCLEAN, False, False), ({}, True, False)],
+)
+async def test_copy_that_a_new_dc_does_not_know_is_aborted_if_its_target_is_lost(
+    backend, context, copying, target, quorum, is_aborted
+):
+    def forget_the_copy(cluster):
+        pending = [op for op in cluster.vm("web1").history if op.pending]
+        if not any(op.task == "migrate_to" for op in pending):
+            return cluster
+        cluster = with_vm(cluster, history=(replace(pending[0], task="monitor"),))
+        return replace(with_node(cluster, "bravo", **target), migrations=(), quorum=quorum)
+
+    proposal = await propose_rescue(context, "web1", RescueMode.GUARD)
+    guard = asyncio.create_task(confirm_and_run(proposal))
+    await until(lambda: backend.cluster.vm("web1").maintenance, "the guard")
+    backend.show(forget_the_copy)
+    await guard
+    guest = backend.world.guest("web1")
+    assert (guest.runs_on, guest.boots) == (("alpha" if is_aborted else "bravo",), 1)
+
+
 def with_stale_entry(cluster):
     entry = Operation("alpha", "start", 1, 0, 0, 1.0)
     return with_vm(cluster, history=(entry, *cluster.vm("web1").history))
