@@ -300,6 +300,7 @@ async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
     assert not report.wrong
 
 
+@pytest.mark.variant
 async def test_too_short_a_timeout_is_found_and_pacemaker_really_reboots_the_guest(
     seeded_lab: Lab, doctor: Doctor
 ) -> None:
@@ -317,6 +318,7 @@ async def test_too_short_a_timeout_is_found_and_pacemaker_really_reboots_the_gue
     assert len(wrong(report)) == 1
 
 
+@pytest.mark.variant
 async def test_a_config_file_missing_on_the_target_really_costs_the_guest(
     seeded_lab: Lab, doctor: Doctor, preview: Preview
 ) -> None:

@@ -76,6 +76,7 @@ def moves(lab: Lab) -> Iterator[bool]:
     yield True
 
 
+@pytest.mark.variant
 async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> None:
     looks = await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     assert sum(one.view != other.view for one, other in pairwise(looks)) >= 3

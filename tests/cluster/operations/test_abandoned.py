@@ -79,6 +79,7 @@ def test_abandoned_evacuation_is_reverted(operator, colleague, aftermath, lab):
     colleague.run("check").expect(OK)
 
 
+@pytest.mark.variant
 def test_abandoned_recovery_is_finished(operator, colleague, aftermath, lab):
     with without_trace(lab, aftermath):
         with operator.running(*MIGRATE) as move, held(lab, "web2"):

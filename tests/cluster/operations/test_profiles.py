@@ -137,21 +137,13 @@ WARNINGS = {
 """What plans say, and after what a restart is then no surprise."""
 LOST = {loses_its_source: SOURCE, loses_its_target: TARGET}
 
-IN_EVERY_RUN = {
-    "unprobed": fails,
-    "unfenced": loses_its_target,
-}
-"""The others take an hour: `make test-lab SUITE=profiles`."""
-
 
 def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:
     """Each of these with each profile."""
     found = []
     for profile in PROFILES:
         for mishap in mishaps:
-            marks = [pytest.mark.xdist_group(profile.name)]
-            if mishap is None or IN_EVERY_RUN.get(profile.name) is not mishap:
-                marks.append(pytest.mark.profile)
+            marks = [pytest.mark.xdist_group(profile.name), pytest.mark.profile]
             name = f"{profile}-{mishap.__name__ if mishap else 'loses_vmferry'}"
             found.append(pytest.param(profile, mishap, marks=marks, id=name))
     return found

@@ -53,6 +53,7 @@ def test_descriptions_stay_text_and_a_tag_moves_its_vms_live(site, operator):
     assert site.where("web1") == "alpha"
 
 
+@pytest.mark.variant
 async def test_the_list_shows_markup_and_control_characters_as_text(site, connect, journal):
     async with at_the_app(connect(), journal, (200, 50)) as operator:
         await operator.press("2")
