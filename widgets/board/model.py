@@ -59,9 +59,8 @@ class BoardModel:
 
     def _compose(self) -> None:
         self._board_cards = build_cards(self.cluster, self._filter, self._board_cards, self._judged)
-        filtered = bool(self.text)
-        self.scene = make_scene(self.cluster, self._board_cards, self._trends.of, filtered=filtered)
-        if filtered and self._has_hidden_nodes:
+        self.scene = make_scene(self.cluster, self._board_cards, self._trends.of, self.text)
+        if self.text and self._has_hidden_nodes:
             self.scene = put_matches_first(self.scene)
 
     def hold(self, held: bool) -> None:
@@ -128,5 +127,5 @@ class BoardModel:
             vm = self.cluster.vm(migration.vm)
             if vm is not None and vm.node != migration.target:
                 cards[migration.target] += 1
-        nodes = (column for column in self.scene.columns if column.node is not None)
-        return tuple(cards[column.name] + len(column.unmanaged) for column in nodes)
+        nodes = (column.node for column in self.scene.columns if column.node is not None)
+        return tuple(cards[node.name] + len(node.unmanaged_domains) for node in nodes)

@@ -266,11 +266,8 @@ class Column(Struct, frozen=True):
     rebooting: bool = False
     resting: str | None = None
     """Its state in words, if it has left the cluster with a shutdown."""
-
-    @property
-    def unmanaged(self) -> tuple[UnmanagedDomain, ...]:
-        """They are drawn below its cards, and cannot be moved."""
-        return self.node.unmanaged_domains if self.node else ()
+    unmanaged: tuple[UnmanagedDomain, ...] = ()
+    """The domains without a resource that the filter matches. They are drawn below the cards."""
 
     @property
     def domains(self) -> dict[int, str]:
@@ -326,13 +323,13 @@ def make_scene(
     cluster: Cluster,
     board_cards: BoardCards,
     trends: Mapping[str, Trend],
-    *,
-    filtered: bool = False,
+    filter_text: str,
 ) -> Scene:
     """Make a column for each node, and a last one if some VMs run nowhere."""
     stale = cluster.stale_pacemaker()
     old_libvirt = {entry.node: entry for entry in cluster.stale if entry.source == "libvirt"}
     health = board_cards.assessment.health
+    terms = parse_filter(filter_text)
     columns = []
     for node in _sort_nodes(cluster.nodes):
         column_cards, total = board_cards.by_node[node.name], board_cards.totals[node.name]
@@ -365,6 +362,7 @@ def make_scene(
                 node.name in board_cards.assessment.emptied,
                 node.name in board_cards.assessment.rebooting,
                 resting,
+                _filter_domains(node, terms),
             )
         )
     if nowhere := board_cards.totals[None]:
@@ -372,7 +370,13 @@ def make_scene(
         columns.append(
             Column(None, column_cards.cards, nowhere, stale=bool(stale), worst=column_cards.worst)
         )
-    return Scene(tuple(columns), filtered, bool(stale))
+    return Scene(tuple(columns), bool(filter_text), bool(stale))
+
+
+def _filter_domains(node: Node, terms: list[Term]) -> tuple[UnmanagedDomain, ...]:
+    """Return the node's domains without a resource that match. They have no tags."""
+    domains = node.unmanaged_domains
+    return tuple(each for each in domains if matches(f"{each.name} {node.name}", terms, tags=()))
 
 
 def put_matches_first(scene: Scene) -> Scene:

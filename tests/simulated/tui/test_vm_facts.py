@@ -47,6 +47,16 @@ async def test_the_list_asks_only_for_the_addresses_in_sight(journal):
         await operator.until_sees("10.0.0.21")
 
 
+async def test_the_filter_applies_to_a_domain_without_a_resource(journal):
+    backend = SimulatedBackend(4, 24, 1, 0, "by-hand")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        await operator.until_sees("· wiki")
+        await operator.press("slash", *"tag:prod")
+        assert operator.sees("web1") and not operator.sees("· wiki")
+        await operator.press(*",wik")
+        assert operator.sees("· wiki")
+
+
 async def test_descriptions_and_tags_stay_text(journal):
     backend = SimulatedBackend(2, 1, 1, 0, "calm")
     guest = backend.world.state.guests["web1"]
