@@ -6,7 +6,7 @@ from collections import defaultdict
 import msgspec
 import pytest
 
-from release.ledger import Ledger
+from release.ledger import WHOLE_SUITE, Ledger
 from support.engine.tally import HARMED
 
 VARIABLE = "VMFERRY_TEST_LEDGER"
@@ -50,4 +50,4 @@ class Bookkeeper:
 
     def _is_complete(self) -> bool:
         """Return whether an earlier run was interrupted after its last test."""
-        return bool(self._passed) and self._passed == self._ledger.read().keys()
+        return bool(self._passed) and self._passed == self._ledger.read().keys() - {WHOLE_SUITE}
