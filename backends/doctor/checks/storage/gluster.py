@@ -1,6 +1,6 @@
 """Storage: Gluster, mounted with FUSE or opened by QEMU with libgfapi.
 
-Whether a node can open a file on a mount is checked by `disks.py`, as for every path.
+Whether a node can open a file on a mount is checked by `sharing.py`, as for every path.
 
 Sources: `volume heal … info` in gluster(8); `BlockdevOptionsGluster` in QEMU's QMP reference.
 """

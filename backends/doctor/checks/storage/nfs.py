@@ -1,6 +1,6 @@
 """Storage: NFS, by the mount table and the test for hung mounts.
 
-A node can open a disk if it finds the file on the same export, which `disks.py` checks for every
+A node can open a disk if it finds the file on the same export, which `sharing.py` checks for every
 path. The server is not asked, so it is not known whether a node that runs one can be spared.
 """
 

@@ -14,6 +14,7 @@ from backends.doctor.checks.storage import (
     lvm,
     providers,
     secrets,
+    sharing,
     volumes,
 )
 from backends.doctor.checks.storage import paths as path_info
@@ -78,7 +79,7 @@ def _judge_disks(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     own = [*_find_unexamined(storage), *secrets.judge(context)]
     tried = (each for k in KINDS if k.protocols for each in k.opens.judge(context, storage))
     trouble = Report(tuple(each for each in (*own, *tried) if each.state in TROUBLE))
-    for finding in disks.judge(context, storage):
+    for finding in sharing.judge(context, storage):
         if finding.state is not State.OK or not trouble.affecting(finding.vm or ""):
             yield finding
     yield from own
