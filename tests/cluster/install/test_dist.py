@@ -131,8 +131,12 @@ BUNDLING = {
     *("library-not-linked-against-libc", "shared-library-lacks-prerequisites"),
     "unusual-interpreter",  # the first line of encodings/rot_13.py
 }
-DEBIANS_RPMLINT = {"invalid-license", "manpage-not-compressed", "no-manual-page-for-binary"}
-"""It knows no licence, wants bzip2, and takes the section of a man page for its name."""
+DEBIANS_RPMLINT = {
+    "invalid-license",  # It knows no licence.
+    "manpage-not-compressed",  # It wants bzip2.
+    "no-manual-page-for-binary",  # It takes the section of a man page for its name.
+    "only-non-binary-in-usr-lib",  # It has no exception for the units in /usr/lib/systemd.
+}
 
 
 PUBLISH = """
