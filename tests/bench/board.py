@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,12 +11,14 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+from backends.model.text import UNKNOWN
 from bench.result_row import timed_s
 from support.terminal import Terminal
 
 COMMAND_VARIABLE = "VMFERRY_BENCH_COMMAND"
 """Names the `vmferry` of another tree, to be measured instead of ours."""
 VMFERRY = Path(os.environ.get(COMMAND_VARIABLE) or Path(sys.executable).with_name("vmferry"))
+_UNKNOWN_LOAD = re.compile(rf"\b(cpu|mem) \S* +{UNKNOWN}")
 
 
 def environment(home: Path) -> dict[str, str]:
@@ -24,12 +27,16 @@ def environment(home: Path) -> dict[str, str]:
 
 @contextmanager
 def board(ssh_config: Path, home: Path, *options: str) -> Iterator[Terminal]:
-    """The board on the lab, from its first numbers on."""
+    """Open the board on the lab, and wait for its VMs. libvirt's numbers may come later."""
     argv = [str(VMFERRY), *options, "--ssh-config", str(ssh_config), "alpha"]
     with Terminal(argv, environment(home)) as terminal:
         terminal.until(lambda text: "web1" in text and "cpu" in text, "the board")
-        terminal.until(lambda text: "? %" not in text, "its numbers")
         yield terminal
+
+
+def wait_for_numbers(terminal: Terminal) -> None:
+    """Read until the board shows the load of each node."""
+    terminal.until(lambda text: not _UNKNOWN_LOAD.search(text), "the board's numbers")
 
 
 def command_s(argv: list[str], home: Path) -> float:

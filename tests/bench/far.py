@@ -13,7 +13,7 @@ from pathlib import Path
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from bench import paper, verdicts
-from bench.board import VMFERRY, board, command_s
+from bench.board import VMFERRY, board, command_s, wait_for_numbers
 from bench.drawing import key
 from bench.result_row import Row
 from bench.slow_line import slow_line
@@ -48,6 +48,7 @@ def of_a_large_cluster(lab: Lab, home: Path) -> Iterator[Row]:
         lab.run(lab.nodes[0], *move)
         started = time.monotonic()
         with board(config, home) as terminal:
+            wait_for_numbers(terminal)
             took = time.monotonic() - started
             yield Row(f"start to the board with its numbers, {size}", took, "s", wanted="6 s")
             pressed = [key(terminal, number) for number in range(KEYS)]
@@ -114,7 +115,8 @@ def over(
 
     def until_the_board_s(config: Path) -> float:
         started = time.monotonic()
-        with board(config, home):
+        with board(config, home) as terminal:
+            wait_for_numbers(terminal)
             return time.monotonic() - started
 
     with slow_line(lab, home, kbit_per_s=KBIT_PER_S, delay_s=delay_s) as config:
