@@ -11,9 +11,10 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -49,6 +50,14 @@ def children_s() -> float:
     return used.ru_utime + used.ru_stime
 
 
+@dataclass(frozen=True, slots=True)
+class PaperHost:
+    """Stands in for a host. `Queries` uses hosts as keys, so it has to be hashable."""
+
+    run: Callable[..., Awaitable[CommandResult]]
+    connected: bool = True
+
+
 class ManyNodes(PaperBackend):
     """Adds up the CPU time of each node's commands. They run one after the other, so that the time
     is known to be theirs."""
@@ -57,10 +66,7 @@ class ManyNodes(PaperBackend):
         super().__init__(cib)
         self.used_s: Counter[str] = Counter()
         self._turn = asyncio.Lock()
-        self._hosts = {
-            name: SimpleNamespace(connected=True, run=partial(self._run, name))
-            for name in nodes(NODES)
-        }
+        self._paper_hosts = {name: PaperHost(partial(self._run, name)) for name in nodes(NODES)}
 
     async def _run(self, name: str, argv: Sequence[str], **options: Any) -> CommandResult:
         async with self._turn:
@@ -86,9 +92,6 @@ class ManyNodes(PaperBackend):
         sampled = tuple(replace(node, **measured) for node in self.cluster.nodes)
         self._states.publish(replace(self.cluster, nodes=sampled))
 
-    async def configuration(self) -> bytes:
-        return self._cib
-
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         votes = "".join(f" {number} 1 {name}\n" for number, name in enumerate(nodes(NODES), 1))
         return Facts(node, {QUORUM.name: ProbeResult(stdout=f"Quorum: {NODES // 2 + 1}\n{votes}")})
@@ -96,9 +99,9 @@ class ManyNodes(PaperBackend):
     @property
     def _questions(self) -> Queries:
         async def active_host() -> object:
-            return self._hosts["node1"]
+            return self._paper_hosts["node1"]
 
-        pool: Any = SimpleNamespace(host=self._hosts.get)
+        pool: Any = SimpleNamespace(host=self._paper_hosts.get)
         client: Any = SimpleNamespace(active_host=active_host, reading=self._reading)
         return Queries(pool, client)
 
@@ -116,6 +119,7 @@ async def _all_losses(cib: bytes) -> list[Row]:
         began = time.process_time()
         for _ in range(ROUNDS):
             singles.append(_single_s(cib))
+            backend.forget_answers()
             found = await audit(backend)
             assert found.is_survived and sum(len(each.vms) for each in found.reports) == VMS
             singles.append(_single_s(cib))
@@ -141,6 +145,7 @@ async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
         service = AuditService(SimpleNamespace(backend=backend, ui=ui))
         service.begin()
         await answered.wait()
+        assert not service.audit.may_expire, "an audit that expires is repeated, which is no rest"
         backend.used_s.clear()
         began = time.process_time()
         for second in range(round(rest_s)):

@@ -18,6 +18,7 @@ from backends.doctor.examine import examine
 from backends.model.findings import Report
 from backends.model.plan import Verdict
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from bench.caches import forget_parsed_xml
 from bench.result_row import Row
 
 SIZES = ((8, 100), (16, 300), (32, 1000), (32, 2000))
@@ -53,6 +54,7 @@ async def doctors(sizes: Sequence[tuple[int, int]] = SIZES) -> list[Examined]:
 
 
 async def _examined(nodes: int, vms: int) -> Report:
+    forget_parsed_xml()
     async with SimulatedBackend(nodes, vms, speed=0) as backend:
         return await examine(backend)
 

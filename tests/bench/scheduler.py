@@ -23,7 +23,9 @@ from backends.clusters.live.state import parse_state
 from backends.clusters.ssh import Login
 from backends.clusters.ssh.local import LocalHost
 from backends.history.why.placement import explain_placement
+from backends.model.replace import replace
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from bench.caches import forget_parsed_xml
 from bench.result_row import Row, timed_s
 from support.pacemaker.large_clusters import at_rest, balanced, nodes, vms, with_failed_start
 
@@ -56,17 +58,22 @@ class PaperBackend(LiveBackend):
         self.node = CountingHost("node1", self.commands)
 
     async def open(self) -> None:
+        forget_parsed_xml()
         shown = await self.node.run(CRM_MON, stdin=self._cib, timeout_s=600)
         cib = CommandResult(0, self._cib)
         answers = {"version": cib, "cibadmin": cib, "crm_mon": shown}
         self._reading = parse_state("node1", answers, self.agents)
-        self._states.publish(self._reading.cluster)
+        self._states.publish(replace(self._reading.cluster, queried_node="node1"))
 
     async def close(self) -> None:
         self._states.close()
         await self.node.close()
 
+    async def configuration(self) -> bytes:
+        return self._cib
+
     def forget_answers(self) -> None:
+        forget_parsed_xml()
         vars(self).pop("_questions", None)
 
     @cached_property
