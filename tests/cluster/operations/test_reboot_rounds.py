@@ -204,7 +204,7 @@ def test_a_round_is_continued_after_the_line_was_lost(
 def test_ending_a_rolling_reboot_reverts_on_fail_block(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
-    vmferry.kill(*BEGIN, "alpha", "--protect", at=f"before {moves()}")
+    vmferry.kill(*BEGIN, "alpha", "--protect", at=f"after {moves()}")  # that write sets it
     assert any("on-fail" in line for line in configuration(lab))
     vmferry.run(*BEGIN, "--end")
     aftermath.check()
