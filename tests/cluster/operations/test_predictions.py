@@ -210,5 +210,6 @@ def carry_out(lab: Lab, scene: Scene) -> dict[Situation, Fate]:
     return fates
 
 
+@pytest.mark.lab  # No suite selects a test of this folder without it.
 def test_enough_situations_are_tried() -> None:
     assert sum(len(scene.situations) for scene in SCENES) >= 12
