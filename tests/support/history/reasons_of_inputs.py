@@ -5,7 +5,7 @@ connections of remote nodes.
 Take the sources of a release whose option names the installed scheduler knows. One that does not
 know `fencing-enabled` plans nothing for most inputs that use it.
 
-`make test-moves INPUTS=DIRECTORY` runs this file. It is no part of the other tests.
+`make test-lab SUITE=scheduler INPUTS=DIR` runs this file. It is no part of the other tests.
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ SHORT = frozenset(
         "a_guest_ignored_its_shutdown_and_its_power_was_cut",
     }
 )
-"""What `make test` plays; `make test-incidents` plays them all."""
+"""These are not marked `incident`. `make test-system` plays them all."""
 NEAR_S = 1.5
 """Operation histories have whole seconds."""
 

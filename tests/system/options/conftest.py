@@ -13,7 +13,7 @@ from support.options.known_options import known, metadata
 from support.options.recorded_cluster import Tools
 
 CLUSTERS = int(os.environ.get("VMFERRY_OPTION_CLUSTERS", "40"))
-"""So that `make test` ends in time; `make test-options` asks about 2,000 of each release."""
+"""So that CI ends in time; the suite `scheduler` asks about 2,000."""
 BATCH = 20
 
 
