@@ -397,11 +397,8 @@ def _judge_pathless_disk(vm: VM, disk: Disk) -> Iterator[Finding]:
         away = (MigrationPath(source=vm.node),)
         yield _make_finding(vm, State.WRONG, seen, why, vm.node, impact=CANNOT_RUN, paths=away)
     else:
-        fix = Fix(
-            (
-                f"virsh -c qemu:///system domblklist --details {shlex.quote(disk_fixes.get_domain_name(vm))}",
-            )
-        )
+        domain = shlex.quote(disk_fixes.get_domain_name(vm))
+        fix = Fix((f"virsh -c qemu:///system domblklist --details {domain}",))
         why = (
             "only a disk that all nodes share can be migrated; whether this one is shared is not "
             "known"
