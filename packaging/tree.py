@@ -26,7 +26,7 @@ _UNUSED_MODULES = (
     *("_pyrepl", "_ctypes_test*", "readline*", "_uuid*", "*.orig", "_sysconfigdata_x86*"),
 )
 _UNUSED_IN_SITE = (
-    *("bin", "share", "*.dist-info/direct_url.json", "*/*.[ch]", "pycparser/utils"),
+    *("bin", "libexec", "share", "*.dist-info/direct_url.json", "*/*.[ch]", "pycparser/utils"),
     *("lxml/includes", "lxml/html", "lxml/isoschematron", "lxml/objectify*"),
 )
 _GLIBC_LIBRARY = re.compile(r"(lib(c|m|dl|rt|pthread|util|resolv)|ld-linux[\w-]*)\.so")
