@@ -12,7 +12,15 @@ from textual.style import Style
 from textual.timer import Timer
 from textual.widget import Widget
 
-from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind, Step
+from backends.analysis.health.problems import (
+    IN_MAINTENANCE,
+    NO_FENCING,
+    Grade,
+    Health,
+    Problem,
+    ProblemKind,
+    Step,
+)
 from backends.analysis.health.text import casualties_text, headline, moment_of, unnamed
 from backends.analysis.states import SILENT, presence
 from backends.audit.text import summary, why_no_failover
@@ -161,13 +169,14 @@ class StatusLine(Widget):
         if self.unread:
             yield Content.styled(f"• {_count(self.unread, 'unread event')}", "bold $primary")
         yield from _lost(cluster, self.health.worst, self.rebooting)
-        if cluster.maintenance:
+        already_said = self.health.worst.text if self.health.worst else ""
+        if cluster.maintenance and already_said != IN_MAINTENANCE:
             yield Content.styled("‖ maintenance", "$warning")
         if cluster.migrations:
             yield styled(f"{MIGRATING.glyph} {len(cluster.migrations)} migrating", MIGRATING.tone)
         yield from _in_standby(cluster)
-        if cluster.fencing_enabled is False:
-            yield Content.styled("⚠ fencing is off", "$warning")
+        if cluster.fencing_enabled is False and already_said != NO_FENCING:
+            yield Content.styled(f"⚠ {NO_FENCING}", "$warning")
 
     def _lesser_facts(self, cluster: Cluster) -> Iterator[Content]:
         old = "?" if cluster.stale_pacemaker() else ""

@@ -30,6 +30,8 @@ from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.power import is_expected, judge_power
 from backends.analysis.health.problems import (
+    IN_MAINTENANCE,
+    NO_FENCING,
     Grade,
     Health,
     HealthInputs,
@@ -236,9 +238,9 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     elif cluster.quorum is None:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "quorum not known")
     if cluster.maintenance:
-        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "the cluster is in maintenance mode")
+        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, IN_MAINTENANCE)
     if cluster.fencing_enabled is False:
-        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "fencing is off")
+        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, NO_FENCING)
 
 
 def _no_quorum(cluster: Cluster) -> Problem:

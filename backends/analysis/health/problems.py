@@ -19,6 +19,9 @@ from backends.model.failures import OperationError
 from backends.model.findings import Report
 from backends.model.power import Power, PowerState
 
+IN_MAINTENANCE = "the cluster is in maintenance mode"
+NO_FENCING = "fencing is off"
+
 
 class Grade(StrEnum):
     """The severity of a problem, the worst first."""

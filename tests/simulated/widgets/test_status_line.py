@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from textual.app import App, ComposeResult
 
+from backends.analysis.health.assessment import judge_health
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
@@ -109,3 +110,18 @@ async def test_the_time_and_the_age_of_a_silence_go_on_without_a_new_state(tmp_p
         now += 2
         await operator.until_sees("(7 s)")
         await operator.until(lambda: operator.lines()[0].rstrip().endswith(clock_text(now)), "time")
+
+
+@pytest.mark.parametrize(
+    ("setting", "words"),
+    [({"fencing_enabled": False}, "fencing is off"), ({"maintenance": True}, "maintenance")],
+)
+async def test_a_setting_that_is_the_worst_problem_is_named_once(setting, words):
+    cluster = replace(make_cluster(vm()), quorum=True, dc="alpha", **setting)
+    app = App()
+    async with app.run_test(size=(200, 8)) as pilot:
+        await app.mount(line := StatusLine("prod", clock=lambda: NOW))
+        line.cluster, line.health = cluster, judge_health(cluster)
+        await pilot.pause()
+        assert words in line.health.worst.text
+        assert screen_text.text(app).count(words) == 1
