@@ -45,10 +45,11 @@ nft add rule ip nfs out tcp dport 2049 drop"""
 BACK_TO_NFS = "nft delete table ip nfs; stat -f /srv/vms"
 NFS_UNMOUNTED = Fault("unmounted", "there is no /srv/vms/web.img", "umount /srv/vms")
 NFS_READ_ONLY = Fault("read-only", "read-only", "mount -o remount,ro /srv/vms")
+NO_LEASE = Fault("no-lease", "holds no lease", on_alpha=_RELEASE_LEASE)
 
 FAULTS = {
     "gfs2": (
-        Fault("no-lease", "holds no lease", on_alpha=_RELEASE_LEASE),
+        NO_LEASE,
         Fault(
             "lockspace-unordered",
             "/srv/vms/sanlock is on vmfs-clone",

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from machines.faults import FAULTS
+from machines.faults import FAULTS, NO_LEASE
 from machines.machine import PATIENCE_S
 from machines.snapshots import PROFILES, start
 from machines.workstation import command, environment, guest_survives, problems, vmferry
@@ -58,6 +58,12 @@ def test_there_is_no_alarm_until_a_fault_which_stops_the_move(profile, capfd):
     print(printed)
     assert alarms == []
     assert re.search(f"(would fail|would lose data|also:).*{fault.finding}", printed)
+
+
+def test_a_guest_without_a_lease_on_gfs2_is_reported():
+    with start("gfs2") as rack:
+        NO_LEASE.cause(rack)
+        assert any(NO_LEASE.finding in each["seen"] for each in problems(rack))
 
 
 def is_true_warning(finding):

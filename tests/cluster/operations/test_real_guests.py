@@ -71,6 +71,16 @@ def test_guests_lose_only_what_was_named(site: Lab, operator: Operator) -> None:
 
 
 @pytest.mark.guests
+def test_a_failover_loses_nothing_once_the_file_is_fixed(site: Lab, operator: Operator) -> None:
+    virt_install.with_hot_plugged_disk(site, "charlie", "plugged")
+    assert not carry_out(operator, "adopt", "plugged")
+    take_snapshot(site, "plugged")
+    virt_install.plug_disk(site, "charlie", "plugged", "vdc")
+    assert not carry_out(operator, "fix", "plugged")
+    assert not lose_node(operator, "charlie", ["plugged"])
+
+
+@pytest.mark.guests
 def test_a_tpm_that_is_shared_as_adopt_advises_is_never_lost(site: Lab, operator: Operator) -> None:
     virt_install.with_uefi_and_tpm(site, "alpha", "uefi")
     witness = Witness.begin(site, "uefi")
