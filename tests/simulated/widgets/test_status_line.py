@@ -6,6 +6,7 @@ import pytest
 from textual.app import App, ComposeResult
 
 from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import HealthInputs
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
@@ -121,7 +122,7 @@ async def test_a_setting_that_is_the_worst_problem_is_named_once(setting, words)
     app = App()
     async with app.run_test(size=(200, 8)) as pilot:
         await app.mount(line := StatusLine("prod", clock=lambda: NOW))
-        line.cluster, line.health = cluster, judge_health(cluster)
+        line.cluster, line.health = cluster, judge_health(cluster, HealthInputs())
         await pilot.pause()
         assert words in line.health.worst.text
         assert screen_text.text(app).count(words) == 1
