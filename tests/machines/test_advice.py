@@ -9,7 +9,7 @@ from support.doctor.pasting import list_steps
 
 pytestmark = pytest.mark.root
 
-MOST_ROUNDS = 3
+MOST_ROUNDS = 4
 SETTLE = "crm_resource --wait --timeout 600"
 
 
@@ -30,7 +30,9 @@ def test_the_advice_leads_from_stock_packages_to_a_live_migration(transport):
         for _ in range(MOST_ROUNDS):
             findings = [each for each in problems(rack) if each["check"] != "manager"]
             paste(rack, findings)  # a lock manager would need a directory of the site's choice
-            if not any(each["state"] == "wrong" for each in findings):
+            # The transport matters to the doctor only once the VM may migrate.
+            may_reveal_more = any(each["check"] == "allow-migrate" for each in findings)
+            if not may_reveal_more and not any(each["state"] == "wrong" for each in findings):
                 break
         assert f'value="{transport or "ssh"}"' in rack.alpha.run("crm_resource -r web --query-xml")
         with guest_survives(rack, ends_on=rack.bravo):
