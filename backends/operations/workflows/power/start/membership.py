@@ -38,10 +38,20 @@ class NodeStart:
         """Start Pacemaker once all nodes answer. Raises `VmferryError` if one does not join."""
         await self.require(self._find_silent)
         await self._read_newest_cib()
-        for each in nodes.plan_start(self._run.cluster, self._list_outside()):
+        remote, corosync, pacemaker = nodes.plan_start(self._run.cluster, self._list_outside())
+        await self._send_rounds(remote, corosync)
+        if await self._find_silent():
+            # Pacemaker would fence a node that has gone away while corosync started.
+            await self.require(self._find_silent)
+            await self._send_rounds(remote, corosync)
+        await self._send_rounds(pacemaker)
+        await self.require(self._find_missing_members)
+
+    async def _send_rounds(self, *rounds: nodes.Round) -> None:
+        """Send these lists of commands in turn. Raises once a newer shutdown has begun."""
+        for each in rounds:
             self._require_current()
             await nodes.send_rounds(self._run, [each])
-        await self.require(self._find_missing_members)
 
     async def start_available(self) -> None:
         """Start Pacemaker on the nodes that return in time. Raises `WorkflowFailed` unless they
