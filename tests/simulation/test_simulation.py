@@ -87,6 +87,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "950 evacuate hand-moves-it@1",
         "1060 evacuate-standby copy-fails@7",
         "545 evacuate",
+        "0 start-nodes source-dies@6",
+        "233 undo hand-standby@2 source-silent@3",
         "342 evacuate hand-standby@9",
         "0 fence-test other-guest-off@1",
         "130 start hand-edits-it@1 source-leaves@4",

@@ -43,6 +43,8 @@ def settle(state: State) -> None:
     for guest in state.guests.values():
         if guest.is_new and guest.activity is None:
             probe(state, guest)
+        if guest.activity is not None and guest.activity.awaits_libvirt:
+            continue  # No monitor runs before the start has ended.
         if guest.has_died and guest.host and not (guest.maintenance or state.maintenance):
             guest.failed = True  # its monitor runs again
             state.touch(guest)
@@ -439,13 +441,22 @@ def _start(state: State, guest: Guest, activity: Activity) -> None:
         state.touch(guest)
         return
     activity.source = None
+    guest.host = target
+    if state.hosts[target].libvirt_down is None:
+        _boot(state, guest, target)
+    else:
+        activity.awaits_libvirt = True
+        guest.run_on(guest.found_on)
+    guest.started_with = guest.parameters
+    _enter(state, guest, activity, Stage.START, state.random.uniform(2.0, 4.0))
+
+
+def _boot(state: State, guest: Guest, target: str) -> None:
+    """Run the guest on this node, unless it already runs there."""
     if target not in guest.found_on:
         guest.boots += 1
         guest.shutdown_left_s, guest.booted_at = None, state.now + guest.boot_s
-    guest.host = target
     guest.run_on({*guest.found_on, target})
-    guest.started_with = guest.parameters
-    _enter(state, guest, activity, Stage.START, state.random.uniform(2.0, 4.0))
 
 
 def _is_away(state: State, vm: str) -> bool:
@@ -462,8 +473,11 @@ def _started(state: State, guest: Guest, target: str) -> None:
             state, guest, target, "start", 1, _FAILED, f"no libvirt on {target}"
         )
         guest.host, guest.cannot_start_on = None, guest.cannot_start_on | {target}
+        guest.has_died = False
         _fail_stop(state, guest, target)
     else:
+        if guest.activity and guest.activity.awaits_libvirt and target not in guest.runs_on:
+            _boot(state, guest, target)
         op_history.record_result(state, guest, target, "start")
         op_history.monitored(state, guest, target)
     state.engage(guest, None)

@@ -80,6 +80,8 @@ class Activity(Struct):
     """How long the agent's stop waits for the guest. A later change of the timeout is too late."""
     is_asked_again: bool = False
     """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
+    awaits_libvirt: bool = False
+    """Whether this start began while libvirt was down, so that no guest has booted yet."""
 
     @property
     def in_flight(self) -> bool:
