@@ -64,6 +64,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "0 migrate-tied hand-standby@10",
         "0 migrate-keep replica-lures@1",
         "0 migrate-busy answer-lost@3",
+        "0 evacuate-singly backup-begins@3",
         "0 prefer hand-bans-it@4",
         "0 abort hand-moves-it@8",
         "0 migrate-along hand-bans-it@9",

@@ -416,13 +416,16 @@ class MoveQueue(QueueControl):
         if all(item.vm != vm for item in self._state.items):
             self.on_begin(vm)
         item = self._state.item(vm)
-        # A backup may have begun while it waited. Before its write that would only have delayed it.
-        busy = await find_job(self._backend, item) if item.is_sent else None
+        # A backup may have begun since the write. Before that, it would only have delayed this VM.
+        is_one_of_several = item.is_sent or len(self._state.items) > 1
+        may_retry = is_one_of_several and vm not in self._aborting
+        busy = await find_job(self._backend, item) if may_retry else None
         if busy is None or self._state.stopped is not None:
             self._fail_move(vm, error)
             return
         self._busy[vm] = busy
-        self._update_item(replace(self._as_sent.item(vm), is_postponed=True, text=busy.what))
+        queued = replace(self._as_sent.item(vm), state=ItemState.QUEUED)
+        self._update_item(replace(queued, is_postponed=True, text=busy.what))
         self._report(note(vm, f"{busy.what}; the others go first"))
 
     async def _plan_wave(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
