@@ -73,6 +73,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "0 rolling-reboot hand-moves-it@28",
         "0 refresh hand-standby@1",
         "171 restart replica-lures@3",
+        "712 migrate-again replica-lures@7 ctrl-c@12",
+        "712 migrate-again replica-stale@7 killed-for-good@12",
         "76 migrate-again hand-overtakes@5 hand-edits-other@7",
         "10 rolling-reboot hand-standby@31",
         "0 confirm-fencing target-silent@1",
@@ -175,6 +177,13 @@ def test_a_colleague_finishes_a_copy_that_has_ended_under_an_abandoned_guard() -
     trace = "\n".join(result.trace)
     assert "web1 held" in trace and "bob's `abort web1 --yes` exits with 0" in trace, trace
     assert "was stopped" not in trace and not result.complaints, trace
+
+
+def test_the_last_line_does_not_claim_an_abort_that_was_refused() -> None:
+    result = run(Case.parse("659 migrate-again copy-times-out@8 source-leaves@17 copy-stalls@18"))
+    trace = "\n".join(result.trace)
+    assert "cancel the migration of web1" not in trace, trace
+    assert "the migration of web1 could not be aborted" in trace, trace
 
 
 def test_each_disturbance_has_its_moments() -> None:

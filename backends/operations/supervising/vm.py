@@ -26,6 +26,7 @@ from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import Action
 from backends.model.record import Life
 from backends.model.replace import replace
+from backends.model.text import with_reason
 from backends.operations.checks.bystanders import is_active
 from backends.operations.checks.hold_release import list_held, prevents_failover
 from backends.operations.checks.measurements import read_pause_ms, record_result
@@ -268,7 +269,7 @@ class SupervisedVM:
             case Step.RAISE_PAUSE if migration and now.copy:
                 return self._raise_pause(vm, migration, now.copy.pause_ms)
             case Step.CHECK_REPLICA if migration:
-                return self._check_replica(migration)
+                return self._check_replicas(migration)
             case Step.CHECK_GUEST:
                 return self._check_guest(vm)
             case Step.RECOVER:
@@ -332,11 +333,19 @@ class SupervisedVM:
         """Abort the migration under temporary maintenance mode. After an error, allow a retry."""
         try:
             await guard_and_abort(self.run, vm, source, protection)
-        except VmferryError:
+        except VmferryError as error:
+            if isinstance(error, Refused) and self._copy is not None:
+                self._note_refused_abort(error)
             is_held = require_vm(self.run.cluster, vm.id).maintenance
             self._enter_state(State.GUARDED if is_held else State.MIGRATING)
             self._update_copy(is_being_aborted=False)
             raise
+
+    def _note_refused_abort(self, refusal: Refused) -> None:
+        """Keep the last line from saying that a migration was aborted which has gone on."""
+        if self._last_abort is not None:
+            what = with_reason(f"the migration of {self.id} could not be aborted", refusal.what)
+            self._last_abort = replace(self._last_abort, explanation=WorkflowFailed(what))
 
     def _word_abort(
         self, migration: Migration, copy: Copy, cause: AbortCause | None
@@ -380,11 +389,32 @@ class SupervisedVM:
             if is_copying():
                 raise
 
+    async def _check_replicas(self, migration: Migration) -> None:
+        """Ask DRBD about the targets of this migration, and of the primaries that wait for it."""
+        checks = map(self._check_replica, (migration, *self._list_waiting_primaries()))
+        for error in await asyncio.gather(*checks, return_exceptions=True):
+            if error is not None:
+                raise error
+
     async def _check_replica(self, migration: Migration) -> None:
         """Ask DRBD about the target's replica, and note if that is stale."""
-        if migration.target is not None:
-            why = await self._replicas.find_stale(self.id, migration.source, migration.target)
+        if migration.target is None:
+            return
+        why = await self._replicas.find_stale(migration.vm, migration.source, migration.target)
+        if why is not None:
             self._update_copy(stale_replica=why)
+
+    def _list_waiting_primaries(self) -> list[Migration]:
+        """Return the migrations of the colocation primaries that wait for this VM's. Only its abort
+        calls them off safely: without their constraints, its copy would end in a restart."""
+        safeguards = self.run.safeguards
+        group = next((each for each in safeguards.serialized if self.id in each.vms), None)
+        if group is None:
+            return []
+        if group.parallel or group.losses or self.id not in safeguards.protected:
+            return []  # The abort could stop a guest.
+        waiting = (each for each in self.run.cluster.migrations if each.phase is Phase.WAITING)
+        return [each for each in waiting if each.vm in group.primaries]
 
     async def _check_guest(self, vm: VM) -> None:
         """Mark the blocked VM for immediate recovery if its guest has died."""
