@@ -147,6 +147,9 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "10880 unstandby copy-fails@10 answer-lost@17",
         "15426 evacuate copy-stalls@4",
         "16742 migrate-tied hand-overtakes@3 target-silent@7",
+        "279 recover guest-off@3 source-stops-services@5",
+        "347 migrate-long copy-times-out@4 source-leaves@8 guest-off@9",
+        "0 recover guest-off@3 source-leaves@5 replica-lures@6",
     ],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:

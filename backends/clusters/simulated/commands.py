@@ -388,6 +388,10 @@ def _delete_histories(state: State, path: str) -> CommandResult:
     if not (node := re.match(r"/cib/status/node_state\[@uname='([^']*)'", path)):
         return _no(USAGE, "cibadmin: only histories can be deleted by a path here")
     for vm in re.findall(r"@id='([^']*)'", path):
+        if vm in state.guests and node[1] in state.hosts and state.hosts[node[1]].has_left:
+            # Unlike a refresh, this needs no Pacemaker on the node.
+            operations.lose_sight(state, state.guests[vm], node[1])
+            continue
         _crm_resource(state, ["--refresh", "--resource", vm, "--node", node[1], "--force"], None)
     return CommandResult(OK)
 

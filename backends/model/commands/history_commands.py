@@ -23,8 +23,8 @@ def clear_node_history(vm: str, node: str) -> Command:
 
 
 def delete_histories(vms: Sequence[str], node: str) -> Command:
-    """Like `clear_node_history`, for several VMs that have left the node without a failure.
-    Pacemaker probes whatever has no history."""
+    """Like `clear_node_history`, for several VMs that have left the node without a failure, or for
+    a node where Pacemaker has stopped. Pacemaker probes whatever has no history."""
     names = " or ".join(f"@id='{vm}'" for vm in vms)
     path = f"/cib/status/node_state[@uname='{node}']/lrm/lrm_resources/lrm_resource[{names}]"
     return Command(

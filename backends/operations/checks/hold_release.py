@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec import Struct
@@ -25,11 +26,15 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import is_active
+from backends.operations.checks.census import PROCESSES
 from backends.operations.checks.feasibility import find_moves, require_live, require_newest_data
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.overlooked import why_overlooked
 from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
 from backends.operations.states import is_calm
+
+_ANSWERS_WITHIN_S = 3.0
+"""Short, since a failover waits this long for a node that is off."""
 
 
 class Guard(Struct, frozen=True):
@@ -74,6 +79,8 @@ class Evidence(Struct, frozen=True):
     """The starts that may not find their newest data, each with the reason."""
     overlooked: str | None = None
     """Why the start of the guarded VM may be a second one."""
+    still_up: frozenset[str] = frozenset()
+    """The offline nodes that answer, so that their replicas are not lost."""
 
     @property
     def all_actions(self) -> tuple[Action, ...]:
@@ -124,7 +131,7 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     if is_failover:
         return  # Pacemaker would have made these starts without the hold, too.
     for start, doubt in evidence.start_doubts:
-        if guard is None or not _has_no_newer_data(cluster, guard, start):
+        if guard is None or not _has_no_newer_data(cluster, guard, start, evidence.still_up):
             yield f"{start}, and {doubt}"
 
 
@@ -210,14 +217,17 @@ def _list_needed_holds(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Reco
             yield record
 
 
-def _has_no_newer_data(cluster: Cluster, guard: Guard, start: Action) -> bool:
+def _has_no_newer_data(
+    cluster: Cluster, guard: Guard, start: Action, still_up: Collection[str]
+) -> bool:
     """Return whether this action starts the rescued VM, and no newer disk replica can be expected:
-    it starts where it ran last, or its migration source is unclean or offline.
+    it starts where it ran last, or its migration source is unclean, or offline and silent.
 
     If the source is not known, any node counts as the source.
     """
     sources = [cluster.node(guard.source)] if guard.source else cluster.nodes
-    is_lost = any(n is None or n.state in (NodeState.UNCLEAN, NodeState.OFFLINE) for n in sources)
+    silent = [node for node in sources if node is None or node.name not in still_up]
+    is_lost = any(n is None or n.state in (NodeState.UNCLEAN, NodeState.OFFLINE) for n in silent)
     return start.resource == guard.vm and (is_lost or start.target == guard.last_node)
 
 
@@ -279,7 +289,25 @@ async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> 
             await require_newest_data(backend, [action])
         except Refused as error:
             doubts.append((action, error.what))
+    if guarded and doubts:
+        evidence = replace(evidence, still_up=await _find_nodes_still_up(backend))
     return replace(evidence, start_doubts=tuple(doubts))
+
+
+async def _find_nodes_still_up(backend: Backend) -> frozenset[str]:
+    """Return the offline nodes on which only the cluster services have stopped."""
+
+    async def is_up(node: str) -> bool:
+        try:
+            async with asyncio.timeout(backend.limit_s(_ANSWERS_WITHIN_S)):
+                facts = await backend.collect(node, [PROCESSES])
+        except TimeoutError:
+            return False
+        return any(output.ok for output in facts.outputs.values())
+
+    offline = [node.name for node in backend.cluster.nodes if node.state is NodeState.OFFLINE]
+    answers = await asyncio.gather(*map(is_up, offline))
+    return frozenset(node for node, answer in zip(offline, answers, strict=True) if answer)
 
 
 async def _find_move_fault(

@@ -23,7 +23,7 @@ from backends.operations.checks.hold_release import Go, Guard, Release, examine_
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import TimeLimit, require_vm, wait_until_settled
-from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.absence import can_be_probed, has_died
 from backends.operations.supervising.rescue.constraints import (
     list_group_clearing,
 )
@@ -121,14 +121,13 @@ async def _require_harmless_release(
         release = Release([own], intent.confirmed, run.unchecked, guard)
         answer = await examine_release(run.backend, release)
         vm = require_vm(run.cluster, intent.vm)
-        is_gone = vm.missing and (not found.missing or await has_died(run.backend, vm))
-        if found.node is not None and (vm.node is None or is_gone):
+        if await _has_ended_since_probe(run.backend, found, vm):
             raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
         if isinstance(answer, Go):
             return answer.actions
         if not answer.may_pass or limit.is_over():
             problem = (
-                f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
+                f"{_describe_held_vm(run.cluster, vm)} and stays in maintenance mode, because "
                 f"Pacemaker would immediately {answer.why}"
             )
             require_no_holds(run, intent, problem)
@@ -138,6 +137,34 @@ async def _require_harmless_release(
             said = answer.why
             run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
         await asyncio.sleep(STARTS_WITHIN_S / 10)
+
+
+async def _has_ended_since_probe(backend: Backend, found: VM, now: VM) -> bool:
+    """Return whether the guest has ended since its probe. `found`: the VM after that probe."""
+    if found.node is None:
+        return False
+    if now.node is None:
+        return True
+    if not now.missing:
+        return False
+    if not found.missing:
+        return True
+    if _is_on_unprobed_node(backend.cluster, now):
+        return False  # Another probe would leave the same history there.
+    return await has_died(backend, now)
+
+
+def _is_on_unprobed_node(cluster: Cluster, vm: VM) -> bool:
+    """Return whether Pacemaker has recorded the VM on a node where it no longer probes."""
+    node = cluster.node(vm.node or "")
+    return node is not None and not can_be_probed(node)
+
+
+def _describe_held_vm(cluster: Cluster, vm: VM) -> str:
+    """Say where the guest runs, as far as a probe can tell."""
+    if _is_on_unprobed_node(cluster, vm):
+        return f"{vm.id} was last seen on {vm.node}"
+    return f"{vm.id} runs on {vm.node or 'no node'}"
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
