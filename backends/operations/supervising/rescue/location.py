@@ -75,6 +75,7 @@ async def locate_guest(
     vm, backend, run = intent.vm, run.backend, run.about(intent.vm)
     await _finish_leftover_job(run, intent, aborts_job=aborts_job)
     began = time.monotonic()
+    in_doubt_since: float | None = None
     places: tuple[str, ...] | None = None
     while time.monotonic() < began + ENDED_WITHIN_S:
         await _prepare_probe(run, vm)
@@ -95,7 +96,9 @@ async def locate_guest(
         elif places and places == found.nodes:
             return  # It runs on one node, and Pacemaker suspects it on no other.
         elif doubt := await nodes_in_doubt(backend, intent, fenced_before):
-            if time.monotonic() > began + _choose_patience_s(backend.cluster, doubt):
+            if in_doubt_since is None:  # The wait for a node's shutdown does not count.
+                in_doubt_since = time.monotonic()
+            if time.monotonic() > in_doubt_since + _choose_patience_s(backend.cluster, doubt):
                 raise _explain_doubt(vm, doubt, backend.cluster.shell)
             text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
             run.say(Stage.PROBING, text)
