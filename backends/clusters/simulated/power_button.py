@@ -22,7 +22,9 @@ def press(state: State, guest: Guest) -> None:
 def begin_stop(state: State, guest: Guest, activity: Activity) -> float:
     """Press the button once, as the agent does, and return how long its stop will take."""
     activity.agent_limit_s = _get_agent_limit_s(guest)
-    if not any(node in guest.runs_on for node in (guest.host, guest.half_on)):
+    nodes = [node for node in guest.runs_on if node in (guest.host, guest.half_on)]
+    if not any(state.hosts[node].libvirt_down is None for node in nodes):
+        # There is no guest, or no libvirt that would pass the request on.
         return state.random.uniform(*_USUAL_SHUTDOWN_S)
     press(state, guest)
     return min(_get_time_to_end_s(guest), activity.agent_limit_s)
