@@ -90,6 +90,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "950 evacuate hand-moves-it@1",
         "1060 evacuate-standby copy-fails@7",
         "545 evacuate",
+        "1 recover operator-hesitates@1 guest-off@1",
+        "1 shutdown-nodes source-silent@3",
         "659 migrate-again copy-times-out@8 source-leaves@17 copy-stalls@18",
         "0 start-nodes source-dies@6",
         "233 undo hand-standby@2 source-silent@3",

@@ -17,6 +17,7 @@ from support.engine.aftermath import Aftermath
 from support.engine.copies import is_copying, rest
 from support.engine.fixtures import Connect
 from support.engine.interrupted_command import CommandLine, journal_in
+from support.engine.tally import Cause
 from support.waiting import PATIENCE_S, until
 from support.workflow_helpers import carry_out, found, interrupted
 
@@ -48,4 +49,32 @@ async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time
             await carry_out(resume, backend, left)
         assert not found(backend, "web1").maintenance
     assert not list(journal.interrupted())
+    aftermath.check()
+
+
+@pytest.mark.variant
+@pytest.mark.parametrize("has_node_left", [False, True], ids=["node-stays", "node-leaves"])
+async def test_a_guest_that_has_died_in_maintenance_is_started_again(
+    connect, aftermath, lab, vmferry, has_node_left
+):
+    journal = journal_in(vmferry.home)
+    with held(lab, "web1"):
+        foreign_move(lab, "web1", "bravo")
+        lab.wait(lambda: is_copying(lab, "web1"), PATIENCE_S, "the copy")
+        vmferry.kill("abort", "web1", "--yes", at="after --refresh")
+    rest(lab)
+    aftermath.expect_reboot("web1", Cause.OTHERS)
+    async with connect("charlie") as backend:
+        await until(lambda: found(backend, "web1").domain, "the name of its domain")
+        if has_node_left:
+            await asyncio.to_thread(lab.stop_pacemaker, "alpha")
+        lab.run("alpha", "virsh", "destroy", "web1")
+        [left] = interrupted(backend, journal)
+        with pytest.raises(WorkflowFailed, match="web1 was restarted"):
+            await carry_out(resume, backend, left)
+        web1 = found(backend, "web1")
+        assert web1.state is VMState.RUNNING and not web1.maintenance
+        assert not backend.cluster.fencing
+        if has_node_left:
+            lab.start_pacemaker("alpha")
     aftermath.check()

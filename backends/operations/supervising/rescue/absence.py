@@ -18,6 +18,9 @@ from backends.model.fencings import list_new_fencings
 from backends.model.findings import Facts
 from backends.operations.checks.census import PROCESSES, list_guests
 
+_LISTED_WITHIN_S = 2.0
+"""About as long as the second probe takes, which a quick answer saves."""
+
 
 def can_be_probed(node: Node) -> bool:
     """Return whether Pacemaker probes resources on this node. A shutdown ends the probing."""
@@ -87,6 +90,19 @@ def is_absent(facts: Facts, domain: str) -> bool:
     """Return whether the node lists all its processes, and none of them runs this domain."""
     guests = list_guests(facts)
     return guests is not None and domain not in guests
+
+
+async def is_absent_everywhere(backend: Backend, vm: VM) -> bool:
+    """Return whether all nodes are up, and the process list of each proves the guest absent."""
+    nodes = backend.cluster.nodes
+    if vm.domain is None or not all(map(can_be_probed, nodes)):
+        return False
+    try:
+        async with asyncio.timeout(backend.limit_s(_LISTED_WITHIN_S)):
+            answers = await asyncio.gather(*(backend.collect(n.name, [PROCESSES]) for n in nodes))
+    except TimeoutError:
+        return False
+    return all(is_absent(facts, vm.domain) for facts in answers)
 
 
 def list_past_fencings(cluster: Cluster) -> frozenset[Fencing]:

@@ -23,7 +23,12 @@ from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
 from backends.operations.states import list_due_stops, require_vm
-from backends.operations.supervising.rescue.absence import can_be_probed, has_died, nodes_in_doubt
+from backends.operations.supervising.rescue.absence import (
+    can_be_probed,
+    has_died,
+    is_absent_everywhere,
+    nodes_in_doubt,
+)
 from backends.operations.supervising.rescue.jobs import (
     MIGRATION_OUT,
     REPORT_EVERY_S,
@@ -104,9 +109,9 @@ async def locate_guest(
             run.say(Stage.PROBING, text)
         elif places:
             return  # It runs on one node, and is proven absent from those without a probe.
-        elif previous_places == ():
+        elif previous_places == () or await is_absent_everywhere(backend, found):
             # To start a guest that still runs somewhere would corrupt its disks. So it must be
-            # found nowhere twice in a row.
+            # found nowhere twice in a row: by two probes, or by a probe and the process lists.
             await _clear_stale_history(run, found)
             return
         await asyncio.sleep(LOOK_AGAIN_S)
