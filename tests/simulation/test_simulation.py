@@ -77,6 +77,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "712 migrate-again replica-stale@7 killed-for-good@12",
         "76 migrate-again hand-overtakes@5 hand-edits-other@7",
         "10 rolling-reboot hand-standby@31",
+        "1 rolling-reboot hand-brings-other@3",
         "0 confirm-fencing target-silent@1",
         "168 rolling-reboot hand-edits-other@35",
         "20 unstandby guest-off@9 replica-lures@14",

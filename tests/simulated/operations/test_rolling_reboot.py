@@ -16,7 +16,7 @@ from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import GiB, MiB
 from backends.journal.store import Journal
 from backends.model.commands import node_commands
-from backends.model.errors import Refused, WorkflowFailed
+from backends.model.errors import Refused, Unreachable, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
@@ -169,6 +169,26 @@ async def test_ineffective_reboot_command_stops_the_rolling_reboot(
     assert (marks(backend), unfinished(journal)) == ([], [])
     known = backend.cluster.node("alpha")
     assert known is not None and known.standby, "it stays as it is"
+
+
+async def test_lost_reboot_command_is_repeated_only_when_the_operator_continues(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    reboots: list[Command] = []
+
+    async def lose_first_reboot(command: Command) -> None:
+        if command.argv == ("reboot",):
+            reboots.append(command)
+            if len(reboots) == 1:
+                raise Unreachable("the connection was lost", where=command.node)
+
+    homes = places(backend)
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    backend.writer = HookedWriter(backend.writer, lose_first_reboot)
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "charlie was not rebooted" in str(error) and len(reboots) == 1
+    await go_on(backend, journal)
+    assert (boots_of_nodes(backend), places(backend)) == ([1, 1, 2], homes)
 
 
 async def test_node_that_stays_down_stops_rolling_reboot_until_repaired(

@@ -22,6 +22,7 @@ from backends.model.text import some_of
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import wait_for_pacemaker, wait_until_settled
+from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.move.delays import find_restart
 from backends.operations.workflows.reboot.preconditions import (
     is_failure_over,
@@ -129,10 +130,12 @@ async def require_ready(
         new, warnings = _sort_new_problems(found.problems, reboot, accepted)
         new += (Problem(text, text, passes=True) for text in shutdown.waits)
         if not new:
-            await backend.wait_for_answer()
-            await wait_until_in_service(backend, node, reboot)  # the examination took a while
+            await run.wait_for_migrations()  # the examination took a while
+            await wait_until_in_service(backend, node, reboot)
             if _list_departed(examined, backend.cluster, node):
                 continue  # This node may have the last replica now.
+            if _has_new_vm(examined, backend.cluster, node):
+                continue  # The doctor has not checked whether it can leave this node again.
             if warnings:
                 report(note("", f"new since the plan: {some_of(warnings)}"))
             return found.report
@@ -170,6 +173,12 @@ def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
     """Return the members other than `node` that have left service between the two states."""
     known = {(each.name, each.state) for each in list_absent(before, node)}
     return [each.name for each in list_absent(now, node) if (each.name, each.state) not in known]
+
+
+def _has_new_vm(before: Cluster, now: Cluster, node: str) -> bool:
+    """Return whether a VM has come to the node between the two states."""
+    known = {vm.id for vm in list_vms_on(before, node)}
+    return any(vm.id not in known for vm in list_vms_on(now, node))
 
 
 def require_as_examined(

@@ -368,6 +368,7 @@ class _Round:
         if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
             for vm in ended:
                 await self._change_vm(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
+            await self._run.wait_for_migrations()  # one may have begun during the shutdowns
             plan = await plan_turn(backend, node, self._reboot, found)
         await self._evacuate(plan, found, examined)
 
