@@ -406,6 +406,11 @@ def _boot_id(_state: State, host: Host, _probe: Probe) -> str:
     return f"{uuid.uuid5(uuid.NAMESPACE_DNS, f'{host.name} {host.boots}')}\n"
 
 
+def _system_state(_state: State, _host: Host, _probe: Probe) -> str:
+    """A simulated node goes down at once, so it is never seen stopping."""
+    return "running\n"
+
+
 def _lines(lines: Iterable[str]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
@@ -509,6 +514,7 @@ _ANSWERS: Mapping[str, Answer] = {
     "libvirt-guests": _nothing,
     "managed save": _nothing,
     "boot id": _boot_id,
+    "system state": _system_state,
     "installed and running": _kernels,
 }
 """By the name of the probe, or by its first word."""

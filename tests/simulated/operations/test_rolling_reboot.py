@@ -171,9 +171,13 @@ async def test_ineffective_reboot_command_stops_the_rolling_reboot(
     assert known is not None and known.standby, "it stays as it is"
 
 
+@pytest.mark.parametrize(
+    ("system", "waited"), [("running", "2 min"), ("degraded", "2 min"), ("stopping", "5 min")]
+)
 async def test_lost_reboot_command_is_repeated_only_when_the_operator_continues(
-    backend: SimulatedBackend, journal: Journal
+    backend: SimulatedBackend, journal: Journal, system: str, waited: str
 ) -> None:
+    backend.world.state.hosts["charlie"].tells["system state"] = system
     reboots: list[Command] = []
 
     async def lose_first_reboot(command: Command) -> None:
@@ -186,7 +190,7 @@ async def test_lost_reboot_command_is_repeated_only_when_the_operator_continues(
     plan = await plan_rolling_reboot(backend, ["charlie"])
     backend.writer = HookedWriter(backend.writer, lose_first_reboot)
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
-    assert "charlie was not rebooted" in str(error) and len(reboots) == 1
+    assert f"charlie was not rebooted: {waited}" in str(error) and len(reboots) == 1
     await go_on(backend, journal)
     assert (boots_of_nodes(backend), places(backend)) == ([1, 1, 2], homes)
 

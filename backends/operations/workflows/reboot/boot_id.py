@@ -21,6 +21,9 @@ from backends.operations.workflows.reboot.examination import let_time_pass
 BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
 GOES_DOWN_WITHIN_S = 300.0
 """A node that still has its old boot id after this long is not being rebooted."""
+_SYSTEM_STATE = Probe.of("system state", "systemctl", "is-system-running")
+_SHUTDOWN_BEGINS_WITHIN_S = 120.0
+"""After a plain `reboot`. An inhibitor of systemd may delay it, usually by 30 s at most."""
 BOOTS_WITHIN_S = 1800.0
 """Servers with much memory need many minutes."""
 _ASK_EVERY_S = 2.0
@@ -84,14 +87,25 @@ async def wait_for_new_boot(
     report: ProgressCallback,
     *,
     goes_down_within_s: float | None = None,
+    is_plain_reboot: bool = False,
 ) -> None:
-    """Wait until the node answers with another boot id than `before`. Raises `WorkflowFailed`."""
+    """Wait until the node answers with another boot id than `before`. Raises `WorkflowFailed`.
+
+    `is_plain_reboot`: the command begins the shutdown at once, which a site's own need not do.
+    """
     began = backend.cluster.taken_at
     limit_s = stretch(GOES_DOWN_WITHIN_S) if goes_down_within_s is None else goes_down_within_s
     report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
     reported_s = 0.0
     while (now := await read_boot_id(backend, node)) in (None, before):
         passed_s = backend.cluster.taken_at - began
+        is_overdue = is_plain_reboot and passed_s > stretch(_SHUTDOWN_BEGINS_WITHIN_S)
+        if now == before and is_overdue and await _is_running_normally(backend, node):
+            raise WorkflowFailed(
+                f"{node} was not rebooted: {span_text(passed_s)} later it has not begun to shut "
+                "down, so the command may not have arrived",
+                fix=f"check the journal of {node}",
+            )
         if now == before and passed_s > limit_s:
             raise WorkflowFailed(
                 f"{node} was not rebooted: {span_text(passed_s)} later it still has the boot id "
@@ -110,3 +124,10 @@ async def wait_for_new_boot(
             text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
             report(Progress("", Stage.PROVING, text))
         await let_time_pass(backend, _ASK_EVERY_S)
+
+
+async def _is_running_normally(backend: Backend, node: str) -> bool:
+    """Return whether systemd on the node says that it is neither starting nor stopping."""
+    facts = await backend.collect(node, [_SYSTEM_STATE])
+    output = facts.outputs.get(_SYSTEM_STATE.name, ProbeResult())
+    return output.stdout.strip() in ("running", "degraded")

@@ -91,7 +91,7 @@ from backends.operations.workflows.reboot.plan import (
     plan_start_on,
 )
 from backends.operations.workflows.reboot.preconditions import why_cannot_leave_service
-from backends.operations.workflows.reboot.prediction import plan_turn
+from backends.operations.workflows.reboot.prediction import REBOOT, plan_turn
 from backends.operations.workflows.reboot.rejoin import (
     list_promoted,
     manages_libvirt,
@@ -319,7 +319,10 @@ class _Round:
                     return Pause.BEFORE
                 await self._send_reboot(node)
             if (before := find_old_boot_id(self._entry, node)) is not None:
-                await wait_for_new_boot(self._backend, node, before, self._report)
+                is_plain = self._reboot.command == REBOOT
+                await wait_for_new_boot(
+                    self._backend, node, before, self._report, is_plain_reboot=is_plain
+                )
             await self._rejoin(node)
             self._note(Mark.REBOOTED, node)
         if self._begin_pause_if_due(node, Pause.AFTER):
