@@ -8,7 +8,9 @@ Pacemaker itself cannot tell the two apart.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator
+from datetime import datetime
 
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
 from backends.model.commands import constraint_commands, edit_marks
@@ -185,3 +187,18 @@ def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
                 f"prefers {c.node}, and stays on {target}. If you keep it (o in the dialog, "
                 f"migrate --keep), it points to {target}, and {vm.id} returns there whenever it can"
             )
+
+
+def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:
+    """Return whether a constraint has not expired. An expired one stays in the configuration."""
+    end = parse_expiry(constraint)
+    return end is None or cluster.taken_at < end
+
+
+def parse_expiry(constraint: Constraint) -> float | None:
+    """Return when a constraint expires, in epoch seconds; `None` if never, or if not known."""
+    try:
+        end = datetime.fromisoformat(re.sub(" (?=[-+Z])", "", constraint.expires or ""))
+    except ValueError:
+        return None
+    return end.timestamp() if end.tzinfo is not None else None

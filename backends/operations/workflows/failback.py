@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from backends.aio.race import cancel
+from backends.analysis.constraints import is_in_force
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused
 from backends.model.overview import Fate, Row
@@ -16,7 +17,6 @@ from backends.operations.planning.proposal import (
     Context,
 )
 from backends.operations.states import require_vm
-from backends.operations.workflows.change.bans import is_in_force
 from backends.operations.workflows.former_vms import FormerVMs
 from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_moves
 from backends.operations.workflows.move.returns import plan_returns

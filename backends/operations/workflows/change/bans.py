@@ -6,9 +6,9 @@ The functions return the change with its commands, or why it is not possible now
 from __future__ import annotations
 
 import math
-import re
 from datetime import UTC, datetime
 
+from backends.analysis.constraints import is_in_force, parse_expiry
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
@@ -96,7 +96,7 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None
         vm.id,
         vm.node or "",
         lifetime_s=lifetime_s,
-        undo_until=min(filter(None, map(_parse_expiry, replaced)), default=None),
+        undo_until=min(filter(None, map(parse_expiry, replaced)), default=None),
         replaces=tuple(f"{each.id} ({each.node or 'by rule'})" for each in replaced),
     )
 
@@ -135,14 +135,14 @@ def plan_lift(request: Request) -> Change | str:
         return f"name the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
     undo = (_step_to_set(lifted),) if is_in_force(cluster, lifted) else ()
     return Change(
-        kind, (_step_to_lift(lifted),), undo, vm.id, vm.node or "", undo_until=_parse_expiry(lifted)
+        kind, (_step_to_lift(lifted),), undo, vm.id, vm.node or "", undo_until=parse_expiry(lifted)
     )
 
 
 def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
     """Plan to restore a removed ban or preference; `None` if it has expired, or if another
     constraint has its id."""
-    vm, end = cluster.vm(removed.vm), _parse_expiry(removed)
+    vm, end = cluster.vm(removed.vm), parse_expiry(removed)
     if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
     if any(each.id == removed.id for each in vm.constraints):
@@ -159,7 +159,7 @@ def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
     for each in _find_constraints(request.vm, kind, node):
         if each.expires is None:
             return request.lifetime_s is None
-        end = _parse_expiry(each)
+        end = parse_expiry(each)
         if end is not None and request.lifetime_s is not None:
             difference_s = abs(request.cluster.taken_at + request.lifetime_s - end)
             return is_in_force(request.cluster, each) and difference_s <= _REPEATED_WITHIN_S
@@ -192,21 +192,6 @@ def _step_to_lift(constraint: Constraint) -> Step:
     both the ban and the preference for the node."""
     command = constraint_commands.delete_constraint(constraint.id)
     return Step(command, _LIFTED[constraint.kind], constraint.node or "")
-
-
-def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:
-    """Return whether a constraint has not expired. An expired one stays in the configuration."""
-    end = _parse_expiry(constraint)
-    return end is None or cluster.taken_at < end
-
-
-def _parse_expiry(constraint: Constraint) -> float | None:
-    """Return when a constraint expires, in epoch seconds; `None` if never, or if not known."""
-    try:
-        end = datetime.fromisoformat(re.sub(" (?=[-+Z])", "", constraint.expires or ""))
-    except ValueError:
-        return None
-    return end.timestamp() if end.tzinfo is not None else None
 
 
 def _format_expiry(moment: float) -> str:

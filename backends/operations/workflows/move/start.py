@@ -18,13 +18,14 @@ from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.text import all_of
+from backends.model.text import all_of, with_label
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.feasibility import find_busy
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
+from backends.operations.workflows.move.preferences import describe_lost_preferences
 
 
 def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> MoveIntent:
@@ -61,6 +62,14 @@ async def send_moves(
     run = _with_confirmed_risks(run, verdicts, targets)
     for vm, node in targets.items():
         run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
+    edits = [constraint_commands.moves(targets, keep=permanent)]
+    lost: dict[str, str] = {}
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        """Return the edits, and remember which preferences they overwrite in this state."""
+        lost.update(describe_lost_preferences(cluster, targets))
+        return edits
+
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
             what = f"Pacemaker does not answer on any node: {silence.reason}"
@@ -71,17 +80,18 @@ async def send_moves(
         await run.require_permission(needed)
         await _require_idle_companions(run.backend, verdicts)
         check = partial(_require_no_worse, run.backend, plans)
-        edits = [constraint_commands.moves(targets, keep=permanent)]
         if turns:
             edits.append(constraint_commands.take_turns(turns))
             check = partial(_require_independent, run.backend, plans)
-        await run.change(lambda _: edits, Stage.MOVING, check=check)
+        await run.change(list_edits, Stage.MOVING, check=check)
     except VmferryError as error:
         may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
         if isinstance(error, Refused) or not may_have_arrived:
             for entry in run.entries:
                 entry.close(f"not sent: {error.what}", End.NOT_MOVED)
         raise
+    for vm, text in lost.items():
+        run.about(vm).say(Stage.MOVING, with_label("note", text), is_note=True)
 
 
 def _with_confirmed_risks(run: Run, verdicts: Sequence[Verdict], moved: Collection[str]) -> Run:

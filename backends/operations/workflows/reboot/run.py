@@ -37,7 +37,7 @@ from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.model.text import with_reason
+from backends.model.text import with_label, with_reason
 from backends.operations.checks.safeguards import derive_safeguards, forecast_migrations
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Progress, Stage, TurnStep
@@ -49,6 +49,7 @@ from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.plan import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
+from backends.operations.workflows.move.preferences import describe_lost_preferences
 from backends.operations.workflows.move.queue import MoveQueue, within
 from backends.operations.workflows.reboot.boot_id import (
     require_boot_id,
@@ -470,7 +471,11 @@ class _Round:
             await wait_for_promotions(backend, note.places, self._report)
         for vm in list_vms_to_start(backend.cluster, self._entry, node):
             undo = find_start_steps(self._journal, backend.cluster, vm)
+            # The start sets a preference of its own, and then removes it.
+            lost = describe_lost_preferences(backend.cluster, {vm: None})
             await self._change_vm(plan_start_on(vm, node, undo))
+            if vm in lost:
+                self._run.about(vm).say(Stage.CLEARING, with_label("note", lost[vm]), is_note=True)
         places = read_homes(self._entry, node)
         if find_vms_away(backend.cluster, places):
             found = await examine_after_resync(backend, self._report)
