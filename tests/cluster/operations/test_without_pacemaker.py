@@ -68,6 +68,8 @@ async def test_a_guest_that_has_died_in_maintenance_is_started_again(
         await until(lambda: found(backend, "web1").domain, "the name of its domain")
         if has_node_left:
             await asyncio.to_thread(lab.stop_pacemaker, "alpha")
+            # While corosync runs there, the start would wait for a probe on that node.
+            lab.run("alpha", "corosync-cfgtool", "-H")
         lab.run("alpha", "virsh", "destroy", "web1")
         [left] = interrupted(backend, journal)
         with pytest.raises(WorkflowFailed, match="web1 was restarted"):
