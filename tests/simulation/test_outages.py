@@ -24,6 +24,7 @@ def test_undisturbed_the_guests_shut_down_and_run_again(outage: str) -> None:
     ("outage", "disturbance", "moment"),
     [
         ("within-maintenance", "command-lost", "sends: power off"),
+        ("within", "source-silent", "it has taken effect"),
         ("at-boot", "source-leaves", "alpha joins"),
         ("at-boot", "mains-fail-again", "web1 start"),
         ("at-boot", "battery-fails", "web1 start"),

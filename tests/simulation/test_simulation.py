@@ -91,6 +91,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "950 evacuate hand-moves-it@1",
         "1060 evacuate-standby copy-fails@7",
         "545 evacuate",
+        "0 restart-several source-silent@10",
         "1 rolling-reboot command-lost@15",
         "1 recover operator-hesitates@1 guest-off@1",
         "1 shutdown-nodes source-silent@3",

@@ -44,7 +44,7 @@ def settle(state: State) -> None:
         if guest.is_new and guest.activity is None:
             probe(state, guest)
         if guest.activity is not None and guest.activity.awaits_libvirt:
-            continue  # No monitor runs before the start has ended.
+            continue  # No monitor runs before that operation has ended.
         if guest.has_died and guest.host and not (guest.maintenance or state.maintenance):
             guest.failed = True  # its monitor runs again
             state.touch(guest)
@@ -423,6 +423,12 @@ def _stopped(state: State, guest: Guest, activity: Activity, source: str) -> Non
     if _cannot_stop(state, source):
         _fail_stop(state, guest, source)
         return
+    has_waited, activity.awaits_libvirt = activity.awaits_libvirt, False
+    if has_waited and source in guest.runs_on and guest.clean_boot != guest.boots:
+        # libvirt is back while the agent still retries, so the shutdown begins now.
+        power_button.press(state, guest)
+        power_button.update_stop(state, guest)
+        return
     op_history.record_result(state, guest, source, "stop")
     guest.shutdown_left_s = None  # The agent destroys a guest that has not finished.
     guest.found_on = tuple(n for n in guest.found_on if n not in (guest.host, guest.half_on))
@@ -460,10 +466,13 @@ def _boot(state: State, guest: Guest, target: str) -> None:
 
 
 def _is_away(state: State, vm: str) -> bool:
+    """Return whether the start of what is ordered after this VM has to wait."""
     first = state.guests[vm]
-    return first.host is None or (
-        first.activity is not None and first.activity.stage in (Stage.STOP, Stage.START)
-    )
+    if first.host is None:
+        return True
+    if first.has_died and not state.hosts[first.host].alive:
+        return True  # It is started elsewhere first, once that node is fenced.
+    return first.activity is not None and first.activity.stage in (Stage.STOP, Stage.START)
 
 
 def _started(state: State, guest: Guest, target: str) -> None:

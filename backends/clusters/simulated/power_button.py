@@ -25,6 +25,7 @@ def begin_stop(state: State, guest: Guest, activity: Activity) -> float:
     nodes = [node for node in guest.runs_on if node in (guest.host, guest.half_on)]
     if not any(state.hosts[node].libvirt_down is None for node in nodes):
         # There is no guest, or no libvirt that would pass the request on.
+        activity.awaits_libvirt = bool(nodes)
         return state.random.uniform(*_USUAL_SHUTDOWN_S)
     press(state, guest)
     return min(_get_time_to_end_s(guest), activity.agent_limit_s)

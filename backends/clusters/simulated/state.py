@@ -81,7 +81,7 @@ class Activity(Struct):
     is_asked_again: bool = False
     """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
     awaits_libvirt: bool = False
-    """Whether this start began while libvirt was down, so that no guest has booted yet."""
+    """Whether this start or stop began while libvirt was down, and has not reached the guest."""
 
     @property
     def in_flight(self) -> bool:
