@@ -105,13 +105,13 @@ size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
-# output names it. There is none after any harm to a guest (exit code 11).
+# output names it. There is none after any harm to a guest (exit code 11), or if a test has not run.
 LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
   VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
 test-lab: $(STAMP) $(filter dist,$(SUITE))
-	$(LAB_TESTS); status=$$?; [ $$status = 1 ] || exit $$status; \
+	$(LAB_TESTS) --first-try; status=$$?; [ $$status = 12 ] || exit $$status; \
 	  echo 'SECOND TRY of what failed:'; \
 	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v
 

@@ -31,7 +31,13 @@ if IS_QUICK:
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
-pytest_plugins = ["lab.fixture", "support.engine.tally", "support.quick_run", "release.plugin"]
+pytest_plugins = [
+    "lab.fixture",
+    "support.engine.tally",
+    "support.quick_run",
+    "support.second_try",
+    "release.plugin",
+]
 
 
 @pytest.fixture(autouse=True)

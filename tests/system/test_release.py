@@ -5,9 +5,17 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from release.suites import SUITES
 from support.paths import ROOT
+from support.second_try import WORTH_A_SECOND_TRY
 
+ENVIRONMENT = {
+    "PATH": os.environ["PATH"],
+    "PYTHONPATH": str(ROOT / "tests"),
+    "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+}
 TESTS = """
 import pathlib, pytest
 
@@ -29,15 +37,9 @@ def test_each_suite_of_the_lab_runs_in_ci_or_before_a_release():
 
 
 def test_a_continued_run_repeats_only_what_has_failed(tmp_path):
-    environment = {
-        "PATH": os.environ["PATH"],
-        "PYTHONPATH": str(ROOT / "tests"),
-        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-    }
-
     def run(*command):
         return subprocess.run(
-            command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
+            command, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True, check=False
         )
 
     def commit():
@@ -65,3 +67,21 @@ def test_a_continued_run_repeats_only_what_has_failed(tmp_path):
     assert "== make" not in release("--since", "HEAD~").stdout
     # Only one of the two tests has passed on this commit.
     assert re.search(r"days +unfinished", release("--report").stdout)
+
+
+@pytest.mark.parametrize(
+    ("workers", "last_test", "status"),
+    [
+        (0, "pass", WORTH_A_SECOND_TRY),
+        (1, "pass", WORTH_A_SECOND_TRY),
+        (1, "pytest.skip()", 1),
+        (0, "pytest.exit('no lab', 1)", 1),
+        (0, "raise KeyboardInterrupt", 2),
+    ],
+)
+def test_a_second_try_cannot_hide_a_test_that_has_not_run(tmp_path, workers, last_test, status):
+    (tmp_path / "test_days.py").write_text(f"{TESTS}\ndef test_last(): {last_test}")
+    plugins = ("-p", "support.second_try", "-p", "xdist.plugin")
+    command = [sys.executable, "-m", "pytest", *plugins, f"-n{workers}", "--first-try"]
+    ended = subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, check=False)
+    assert ended.returncode == status

@@ -1,0 +1,35 @@
+"""pytest plugin: an exit code of its own for a run that a second try of its failures can complete.
+
+Exit code 1 does not say that. It also stands for a crash, a lab that cannot be built, and a skip.
+"""
+
+import pytest
+
+WORTH_A_SECOND_TRY = 12
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--first-try",
+        action="store_true",
+        help=f"exit with {WORTH_A_SECOND_TRY} if all tests have run, and some have failed",
+    )
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_sessionfinish(session: pytest.Session):
+    result = yield
+    config = session.config
+    if not config.getoption("first_try") or hasattr(config, "workerinput"):
+        return result
+    if session.exitstatus == pytest.ExitCode.TESTS_FAILED and _has_tried_all(session):
+        session.exitstatus = WORTH_A_SECOND_TRY
+    return result
+
+
+def _has_tried_all(session: pytest.Session) -> bool:
+    reports = session.config.pluginmanager.getplugin("terminalreporter").stats
+    tried = set()
+    for outcome in ("passed", "failed", "error"):
+        tried.update(each.nodeid for each in reports.get(outcome, ()))
+    return bool(tried) and len(tried) == session.testscollected
