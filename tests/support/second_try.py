@@ -30,6 +30,6 @@ def pytest_sessionfinish(session: pytest.Session):
 def _has_tried_all(session: pytest.Session) -> bool:
     reports = session.config.pluginmanager.getplugin("terminalreporter").stats
     tried = set()
-    for outcome in ("passed", "failed", "error"):
+    for outcome in ("passed", "failed", "error", "xfailed"):
         tried.update(each.nodeid for each in reports.get(outcome, ()))
     return bool(tried) and len(tried) == session.testscollected
