@@ -95,7 +95,7 @@ suite.losses     := -n 0 -m loss $(CLUSTER)
 suite.guests     := --dist load -m guests tests/cluster/operations
 suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
-suite.stacks     := -n 3 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
+suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
 suite.install    := -m install tests/cluster/install
