@@ -8,6 +8,10 @@ from support.engine.battery import behind_ups
 
 STACKS = ("ceph", "gluster")
 pytestmark = pytest.mark.stacks(*STACKS)
+AWAIT_HEALTH = """
+retry ceph_is_healthy || { ceph health detail; exit 1; } >&2
+retry gluster_is_healthy || { gluster volume heal gv info; gluster volume status; exit 1; } >&2
+"""
 
 
 def test_storage_outlasts_the_guests_and_is_back_before_they_start():
@@ -25,4 +29,4 @@ def test_storage_outlasts_the_guests_and_is_back_before_they_start():
         ups.assert_all_is_back()
         for vm in vms:
             assert lab.guest(vm.name).boots == 2, "a guest counts its boots on its disk"
-        stacks.run(lab.members["alpha"], "retry ceph_is_healthy; retry gluster_is_healthy")
+        stacks.run(lab.members["alpha"], AWAIT_HEALTH)
