@@ -7,7 +7,6 @@ import gzip
 import hashlib
 import time
 from abc import ABC, abstractmethod
-from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -148,9 +147,9 @@ class NodeHistory(ClusterHistory):
         booted_at, history = min(filter(None, answers), default=(None, b""))
         dated = fencings.parse_history(history, booted_at)
         nearby: set[PeFile] = set()
+        times = [file.at for file in self.files]
         for fencing in dated:
-            after = bisect_right(self.files, fencing.at, key=lambda file: file.at)
-            nearby.update(self.files[max(0, after - 1) : after + 1])
+            nearby.update(self.files[fencings.locate_neighbours(fencing, times)])
         inputs = [*await self.read(list(nearby)), await self.present()]
         certain = fencings.parse_history(history)  # from a newer release, during an upgrade
         return tuple(e for e in dated if e in certain or fencings.is_confirmed(e, inputs))

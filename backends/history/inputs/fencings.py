@@ -6,6 +6,7 @@ if all nodes have stopped since. Pacemaker 2.1.2 has a node's uptime in place of
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.history.inputs.partitions import GONE
@@ -20,6 +21,8 @@ from backends.pacemaker.xml import parse
 HISTORY = ("stonith_admin", "--history", "*", "--verbose", "--output-as=xml")
 BOOT_TIME = ("sh", "-c", 'date +%s.%N && read -r up _ </proc/uptime && echo "$up"')
 _ON = frozenset({"on", "unfence"})
+_ROUNDING_S = 1.0
+"""An uptime is rounded down to whole seconds, so its fencing may be this much later."""
 
 
 def has_uptimes(answer: bytes) -> bool:
@@ -40,17 +43,24 @@ def parse_boot_time(answer: bytes) -> float | None:
     return now - uptime_s
 
 
+def locate_neighbours(fencing: Entry, times: Sequence[float]) -> slice:
+    """Return which of these sorted times may be the last before a fencing, or the first after."""
+    earliest = bisect_right(times, fencing.at)
+    latest = bisect_right(times, fencing.at + _ROUNDING_S)
+    return slice(max(0, earliest - 1), latest + 1)
+
+
 def is_confirmed(fencing: Entry, inputs: Sequence[TransitionInput]) -> bool:
     """Return whether the node is gone in the input before a fencing, or in the one after it.
 
     A node takes over what was fenced before its boot from another node, with the uptime of that
     one. Counted from its own boot, that would be a fencing which never happened.
     """
-    before = [each for each in inputs if each.at <= fencing.at]
-    after = [each for each in inputs if each.at > fencing.at]
-    if not after:
+    times = [each.at for each in inputs]
+    if all(at <= fencing.at for at in times):
         return False  # It lies in the future.
-    return any(each.nodes.get(fencing.node or "") in GONE for each in (*before[-1:], after[0]))
+    neighbours = inputs[locate_neighbours(fencing, times)]
+    return any(each.nodes.get(fencing.node or "") in GONE for each in neighbours)
 
 
 def parse_history(answer: bytes, booted_at: float | None = None) -> tuple[Entry, ...]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import tarfile
 
+import pytest
+
 from backends.backend import CommandResult
 from backends.history.inputs.fencings import BOOT_TIME, HISTORY, parse_boot_time
 from backends.history.remote import HistorySource, NodeHistory
@@ -42,9 +44,9 @@ class Nodes(HistorySource):
 
 
 class Recorded(NodeHistory):
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, nodes: Nodes, sample=SAMPLE) -> None:
         super().__init__(nodes)
-        self.inputs = Kept.read(SAMPLE).inputs
+        self.inputs = Kept.read(sample).inputs
         self.files = tuple(each.file for each in self.inputs[:-1])
 
     async def read(self, files):
@@ -63,3 +65,12 @@ async def test_the_node_that_has_been_up_longest_dates_a_fencing() -> None:
 
 async def test_no_fencing_is_invented_if_all_nodes_have_rebooted_since() -> None:
     assert await Recorded(Nodes(alpha=86400, bravo=86400)).fencings() == ()
+
+
+@pytest.mark.parametrize("rounded_off_s", [0.0, 0.5, 0.99])
+async def test_the_last_input_of_a_node_that_is_cut_off_does_not_hide_its_fencing(rounded_off_s):
+    # Here charlie has written an input of its own 0.9 s before it was fenced.
+    cut_off = TESTS / "samples/incidents/2.1.11/the_token_was_lost.tar.xz"
+    later_s = Kept.read(cut_off).fencings[0].at - Kept.read(SAMPLE).fencings[0].at
+    history = Recorded(Nodes(bravo=later_s - rounded_off_s), cut_off)
+    assert [each.node for each in await history.fencings()] == ["charlie"]
