@@ -92,7 +92,7 @@ suite.comparison := --dist load -m comparison tests/cluster/operations
 suite.upgrade    := tests/cluster/upgrade
 suite.incidents  := -m incident tests/cluster tests/system/history
 suite.losses     := -n 0 -m loss $(CLUSTER)
-suite.guests     := -n 6 --dist load -m guests tests/cluster/operations
+suite.guests     := --dist load -m guests tests/cluster/operations
 suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
@@ -105,7 +105,8 @@ size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
-# output names it. There is none after any harm to a guest (exit code 11), or if a test has not run.
+# output names it. Exit code 12 (tests/support/second_try.py) says that every test has run, and
+# that no guest was harmed.
 LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
   VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
