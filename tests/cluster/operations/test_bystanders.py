@@ -8,7 +8,7 @@ import pytest
 from backends.journal.store import Journal
 from backends.operations.supervising.rescue.mode import RescueMode
 from lab import Lab
-from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, set_speed
+from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, set_speed, slowed
 from search.oracle import find_faults, observe
 from search.trial import Script, replay
 from support.engine.acting import copied, foreign_move, modify, rescue
@@ -100,10 +100,11 @@ async def test_a_rescue_spares_the_vm_that_migrates_along(
     aftermath.begin()
     before = observe(lab)
     async with connect() as backend:
+        with slowed(lab, "web1", "web2"):
+            foreign_move(lab, "web2", "bravo")
+            await copied(backend, "web1")
+            await copied(backend, "web2")
         set_speed(lab, ENDLESS_MIB_PER_S, ["web1", "web2"])
-        foreign_move(lab, "web2", "bravo")
-        await copied(backend, "web1")
-        await copied(backend, "web2")
         if mode is RescueMode.RECOVER:
             lab.run("alpha", "virsh", "domjobabort", found(backend, "web2").domain)
             await until(lambda: found(backend, "web2").failed, "the failure")
