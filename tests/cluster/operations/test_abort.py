@@ -59,7 +59,11 @@ async def abort(
     try:
         told = (await rescue(backend, vm, RescueMode.ABORT, journal))[-1].text
     except Refused as error:
-        assert percent == LATE and "already switched over" in str(error)
+        assert percent == LATE
+        if "is not being migrated" in str(error):
+            assert found(backend, vm).node == "bravo"
+        else:
+            assert "already switched over" in str(error)
         await until(lambda: backend.cluster.migration(vm) is None, "it to arrive")
         if foreign:
             await clear(backend, vm, journal)
