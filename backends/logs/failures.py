@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 
+from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import members as list_members
 from backends.analysis.health.events import Event
@@ -115,11 +116,12 @@ async def _read(
         domains=tuple(domains),
         patterns=(CANDIDATES,),
     )
+    within_s = stretch(PATIENCE_S)
     try:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(within_s):
             raw = await read(node, request)
     except TimeoutError:
-        return [], [Gap(node, f"its logs were not read within {PATIENCE_S:.0f} s")]
+        return [], [Gap(node, f"its logs were not read within {within_s:.0f} s")]
     except VmferryError as error:
         return [], [Gap(node, f"its logs cannot be read: {error.what}")]
     parser = LineParser(node, domains, near=request.since)

@@ -7,6 +7,7 @@ only a sick cluster needs is imported late.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Mapping
 from contextlib import suppress
 
@@ -25,19 +26,20 @@ from backends.model.replace import replace
 LOOKS_BACK_S = 12 * 3600.0
 MOST_FILES = 200
 """Older files are not read by themselves in a cluster that decides every second."""
-WITHIN_S = 5.0
-"""How long logs and records may delay the news of an outage."""
+_WITHIN_S = 5.0
+"""How long logs and records of healthy nodes may delay the news of an outage."""
 _WATCH_S = 2.0
 
 
 async def collect_facts(
-    backend: Backend, cluster: Cluster, within_s: float = WITHIN_S
+    backend: Backend, cluster: Cluster, at_most_s: float = math.inf
 ) -> tuple[Cluster, HealthInputs]:
     """Return a state that can be judged, and its facts. A cluster that is well is not asked.
 
     This is for a single look. The board has read history and journal already, and so needs only
-    `find_causes`.
+    `find_causes`. `at_most_s`: the longest wait for the facts, however slow the nodes are.
     """
+    within_s = min(backend.limit_s(_WITHIN_S), at_most_s)
     cluster = await _watch_migrations(backend, cluster)
     causes, since = await asyncio.gather(
         find_causes(backend, cluster, within_s, known_errors={}),

@@ -133,8 +133,9 @@ class HealthMonitor:
         self.causes = replace(self.causes, errors={**dict.fromkeys(cluster.failures), **known})
         if has_delays(cluster):
             self._delays_due_at = self._monotonic() + _DELAYS_EVERY_S
+        within_s = backend.limit_s(_CAUSES_WITHIN_S)
         try:
-            self.causes = await find_causes(backend, cluster, _CAUSES_WITHIN_S, known_errors=known)
+            self.causes = await find_causes(backend, cluster, within_s, known_errors=known)
         finally:
             self._is_finding_causes = False
         self._runner.ui.redraw()

@@ -10,7 +10,10 @@ pytestmark = pytest.mark.variant
 
 
 def assert_opens_with(cause, operator, vm):
-    for ended in (operator.run("check").expect(CRITICAL), operator.run("why", vm)):
+    # Other labs share the cores, and logs that come late are left out.
+    patience = "--timeout-factor=6"
+    checked = operator.run("check", "--timeout=150", patience).expect(CRITICAL)
+    for ended in (checked, operator.run("why", vm, patience)):
         assert cause in ended.said.splitlines()[0].lower()
 
 

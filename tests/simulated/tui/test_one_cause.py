@@ -1,10 +1,13 @@
 """Board, `status`, `check` and `why` lead with the same line, and offer each step once."""
 
+import asyncio
 import re
 import time
+from contextlib import asynccontextmanager
 
 import pytest
 
+from backends.aio.limits import Pace
 from backends.analysis.health.text import headline
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from support.app_operator import Operator, at_the_app
@@ -85,6 +88,34 @@ def test_all_lead_with_the_same_line_and_offer_each_step_once(scenario, vmferry,
 def test_status_reports_no_problem_if_check_is_ok(scenario, vmferry):
     assert vmferry("check", "--quick", on=unfold(scenario)).code == 0
     assert vmferry("status", on=unfold(scenario)).out.startswith("demo: quorum")
+
+
+@pytest.mark.parametrize(
+    ("words", "is_named"),
+    [
+        ("status", False),
+        ("status --timeout-factor=3", True),
+        ("check --quick --timeout-factor=3", False),
+        ("check --quick --timeout-factor=3 --timeout=100", True),
+    ],
+)
+def test_slow_logs_are_awaited_as_long_as_the_operator_allows(
+    words, is_named, vmferry, monkeypatch
+):
+    backend = unfold("failed")
+    read_log = backend.read_log
+
+    @asynccontextmanager
+    async def read_slowly(node, request):
+        await asyncio.sleep(12)
+        async with read_log(node, request) as lines:
+            yield lines
+
+    monkeypatch.setattr(backend, "read_log", read_slowly)
+    monkeypatch.setattr(Pace, "setting", Pace.setting)  # The command changes it.
+    lead = vmferry(*words.split(), on=backend).out.splitlines()[0]
+    assert "web1 is blocked" in lead
+    assert ("Broken pipe" in lead) == is_named
 
 
 async def test_why_leads_with_a_pacemaker_that_has_fallen_silent(journal):

@@ -18,7 +18,7 @@ from tui.cli.hooks import hook_errors
 from tui.cli.options import Command
 from tui.cli.output import say
 from tui.cli.session import Session
-from tui.session.facts import WITHIN_S, collect_facts, with_moves
+from tui.session.facts import collect_facts, with_moves
 
 
 @click.command(
@@ -78,7 +78,7 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
         async with asyncio.timeout_at(deadline) as connecting, backend:
             connecting.reschedule(None)
             cluster = await backend.settled(within_s=timeout_s / 5)
-            cluster, inputs = await collect_facts(backend, cluster, min(WITHIN_S, timeout_s / 5))
+            cluster, inputs = await collect_facts(backend, cluster, at_most_s=timeout_s / 5)
             try:
                 if not quick:
                     async with asyncio.timeout_at(deadline):
