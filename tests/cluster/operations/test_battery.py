@@ -144,6 +144,7 @@ def test_old_marks_and_a_node_that_missed_the_shutdown_start_no_retired_vm() -> 
         # If bravo gave it quorum, alpha would act on its old CIB and fence charlie.
         ups.restore_power("alpha", "bravo")
         wait_for_output(ups, "alpha", "timeout 10 crmadmin --status alpha", "S_IDLE")
+        # This fails if their corosyncs do not join together: a known limit in docs/safety.md.
         ups.restore_power("charlie")
         ups.assert_guests_are_back()
         assert ups.lab.guest("db1") == retired
