@@ -56,6 +56,7 @@ class Limit(StrEnum):
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
     UNPREPARED_BOOT = "A shutdown that is cut short leaves the next boot to Pacemaker"
+    MISSED_SHUTDOWN = "A node that missed the shutdown can fence another at the start"
     FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
 
 
