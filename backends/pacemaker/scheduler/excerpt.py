@@ -11,7 +11,7 @@ start again may depend on the others, but no other depends on that.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -74,6 +74,8 @@ class _Links:
     """Location scores, by resource and node."""
     tied: set[str] = field(default_factory=set)
     """Resources that follow or avoid others, or depend on a ticket."""
+    dependents: dict[str, dict[str, bool]] = field(default_factory=dict)
+    """For each resource, those that are placed after it: true if with it, false if elsewhere."""
 
 
 class _Cluster:
@@ -95,7 +97,7 @@ class _Cluster:
         self.primitives = {p.get("id", ""): p for p in tops if p.tag == "primitive"}
         self._clones = {c.get("id", ""): c for c in tops if c.tag == "clone"}
         self._groups = {g.get("id", ""): g for g in tops if g.tag == "group"}
-        self._known = self.primitives.keys() | self._clones.keys() | self._groups.keys()
+        self._known = self.primitives | self._clones | self._groups
         _require(len(self._known) == len(tops))
         _require(moving <= self.primitives.keys())
         self._links = self._read_constraints(root)
@@ -104,6 +106,8 @@ class _Cluster:
             self._check_clone(clone)
         for group in self._groups.values():
             self._check_group(group)
+        for name in self._links.dependents.keys() - self._clones.keys():
+            self._check_dependents(name)
 
     def _check_options(self) -> None:
         options = self._configured.options
@@ -126,6 +130,8 @@ class _Cluster:
                     _require(abs(score_of(constraint.get("score")) or 0) == INFINITY)
                     together = constraint.get("score", "").lstrip("+").upper() == "INFINITY"
                     self._tie(links, one, other, simply=other in self.primitives and together)
+                    follows = score_of(constraint.get("score")) == INFINITY
+                    links.dependents.setdefault(one, {})[other] = follows
                 case "rsc_ticket":
                     links.tied.add(constraint.get("rsc", ""))
                 case _:
@@ -180,6 +186,39 @@ class _Cluster:
             _require(score >= 0 if node in places[0] else score <= 0)
         for member in members:
             _require(not member.meta().unsure and _stickiness(member.meta()) > 0)
+
+    def _check_dependents(self, name: str) -> None:
+        """Rule out that the resource's dependents make another node just as good as its own. The
+        number of all resources on these nodes would decide then."""
+        scores = self._merge_scores(name, frozenset())
+        for here in self._sum_stickiness(name):
+            others = [score for node, score in scores.items() if node != here]
+            _require(scores.get(here) not in others)
+
+    def _merge_scores(self, name: str, visited: frozenset[str]) -> dict[str, int]:
+        """Return the resource's score for each node, with the preferences of its dependents."""
+        locations = self._links.scores[name]
+        stickiness = self._sum_stickiness(name)
+        scores = {node: _sum(locations.get(node, 0), stickiness[node]) for node in self._nodes}
+        visited |= {name}
+        for dependent, follows in self._links.dependents.get(name, {}).items():
+            if dependent in visited:
+                continue
+            for node, score in self._merge_scores(dependent, visited).items():
+                if follows:
+                    scores[node] = _sum(scores[node], score)
+                elif score > 0:
+                    scores[node] = _sum(scores[node], -score)
+        return scores
+
+    def _sum_stickiness(self, name: str) -> Counter[str]:
+        """Return the stickiness of a resource, with its members, on the nodes where it runs."""
+        total: Counter[str] = Counter()
+        for element in self._known[name].iter("primitive"):
+            member = self._configured.primitive(element)
+            for node in self._activities.get(member.id, Activity()).nodes:
+                total[node] += _stickiness(member.meta())
+        return total
 
     def is_tied(self, vms: Collection[str]) -> bool:
         return not self._links.tied.isdisjoint(vms)

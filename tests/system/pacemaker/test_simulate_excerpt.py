@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
+from lxml import etree
 
 from backends.pacemaker.scheduler.batch import moves_together
 from backends.pacemaker.scheduler.probes import without_empty_probes
@@ -48,6 +49,31 @@ def test_without_stickiness_the_scheduler_gets_no_empty_probes() -> None:
 def test_utilization_and_an_unrelated_failure_need_no_whole_cib(build) -> None:
     asked = Cluster(build(4, 24), large_clusters.vms(1), large_clusters.nodes(4)[1:], ())
     assert same_with_less(asked, build.__name__) == len(asked.nodes)
+
+
+def colocate(other: str, score: str) -> str:
+    return f'<rsc_colocation id="tie" rsc="vm0000" with-rsc="{other}" score="{score}"/>'
+
+
+DRAWN_TO_NODE2 = '<rsc_location id="drawn" rsc="vm0000" node="node2" score="200"/>'
+
+
+@pytest.mark.parametrize(
+    ("constraints", "is_certain"),
+    [
+        pytest.param(colocate("vm0001", "-INFINITY"), True, id="apart"),
+        pytest.param(colocate("vm0004", "INFINITY"), True, id="together"),
+        pytest.param(colocate("vm0004", "-INFINITY"), False, id="not yet apart"),
+        pytest.param(colocate("vm0001", "INFINITY"), False, id="not yet together"),
+        pytest.param(colocate("vm0004", "INFINITY") + DRAWN_TO_NODE2, False, id="drawn away"),
+    ],
+)
+def test_a_dependent_that_cancels_out_stickiness_needs_the_whole_cib(constraints, is_certain):
+    root = etree.fromstring(large_clusters.at_rest(4, 8))
+    root.find("configuration/constraints").extend(etree.fromstring(f"<all>{constraints}</all>"))
+    asked = Cluster(etree.tostring(root), ("vm0000",), ("node3", "node4"), ())
+    same_with_less(asked, constraints)
+    assert (moves_together(asked.cib, asked.vms, asked.nodes) is not None) == is_certain
 
 
 def test_an_ordinary_cluster_is_answered_with_little() -> None:
