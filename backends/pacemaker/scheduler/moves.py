@@ -277,10 +277,12 @@ def _sections(answer: bytes) -> Iterator[tuple[bytes, int]]:
 def _document(text: bytes, status: int, stderr: bytes) -> etree._Element:
     if status != 0:
         said = errors_of(text) or stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        raise CommandFailed(
-            f"crm_simulate exited with {status}{': ' + said if said else ''}",
-            fix="it must be at least as new as the cluster, and at least Pacemaker 2.1.0",
-        )
+        what = f"crm_simulate exited with {status}{': ' + said if said else ''}"
+        if "invalid transition" in said:
+            fix = "Pacemaker cannot order its actions: check the ordering constraints"
+        else:
+            fix = "it must be at least as new as the cluster, and at least Pacemaker 2.1.0"
+        raise CommandFailed(what, fix=fix)
     root = parse(text, "crm_simulate")
     if root.tag != "pacemaker-result":
         raise BadAnswer(f"crm_simulate answered <{root.tag}>")

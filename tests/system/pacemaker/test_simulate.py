@@ -153,6 +153,15 @@ class TestTheScheduler:
         with pytest.raises(CommandFailed, match="exited with 78: Invalid configuration"):
             ask(text, ["vm1"], ["bravo"])
 
+    def test_a_loop_of_orders_is_not_blamed_on_the_release(self) -> None:
+        loop = (
+            '<rsc_order id="there" first="vm1" then="vm2"/>'
+            '<rsc_order id="back" first="vm2" then="vm1"/>'
+        )
+        text = cib(vm("vm1") + vm("vm2"), constraints=loop, status=history(2, "bravo"))
+        with pytest.raises(CommandFailed, match="check the ordering constraints"):
+            ask(text, ["vm1"], ["bravo"])
+
     def test_the_state_of_the_cluster_does_not_come_back(self) -> None:
         text = at_home(*(f"vm{number}" for number in range(200)))
         for argv, stdin in (
