@@ -257,7 +257,10 @@ class Draft:
             case "failed":
                 task = choice(("monitor", "start", "stop", "migrate_to"))
                 entry = op(one, task, 900, rc=1).replace("_last_0", "_last_failure_0")
-                self.histories[choice((node, home))].setdefault(one, []).append(entry)
+                entries = self.histories[choice((node, home))].setdefault(one, [])
+                # A node records only the last failure of a resource.
+                entries[:] = [each for each in entries if "_last_failure_0" not in each]
+                entries.append(entry)
             case "failed-start":
                 entry = op(one, "start", 5, rc=1).replace("_last_0", "_last_failure_0")
                 self.histories[node][one] = [entry, *choice(([], [op(one, "stop", 6)]))]

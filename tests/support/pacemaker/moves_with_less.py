@@ -5,6 +5,9 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Sequence
 
+import pytest
+
+from backends.model.errors import CommandFailed
 from backends.model.plan import Action, Prediction
 from backends.pacemaker.scheduler import moves
 from backends.pacemaker.scheduler.batch import moves_together
@@ -44,7 +47,14 @@ def same_without_probes(asked: Cluster, where: str) -> int:
     if (less := without_empty_probes(asked.cib)) == asked.cib:
         return 0
     lighter = Cluster(less, asked.vms, asked.nodes, asked.peculiarities)
-    return _compare(asked, with_the_whole(lighter, asked.nodes), where)
+    try:
+        predictions = with_the_whole(lighter, asked.nodes)
+    except CommandFailed:
+        # Pacemaker cannot schedule every cluster. Then it must fail with the probes too.
+        with pytest.raises(CommandFailed, match="An invalid transition was produced"):
+            with_the_whole(asked, asked.nodes)
+        return 0
+    return _compare(asked, predictions, where)
 
 
 def _compare(asked: Cluster, less: dict[str, Prediction], where: str) -> int:
