@@ -11,6 +11,7 @@ import pytest
 
 from lab import Lab
 from lab.pace import slowed
+from lab.program import ON_NODE, install_program
 from support.waiting import PATIENCE_S
 
 VMFERRY = Path(sys.executable).with_name("vmferry")
@@ -68,9 +69,10 @@ def test_status_tells_the_whole_state(settled_lab: Lab, tmp_path: Path) -> None:
 
 
 def test_on_a_node_itself_no_host_and_no_ssh_to_it_are_needed(settled_lab: Lab) -> None:
+    install_program(settled_lab.members["bravo"].root)
     logins = "grep -c Accepted /var/log/sshd.log || true"
     before = settled_lab.run("bravo", "sh", "-c", logins)
-    status = json.loads(settled_lab.run("bravo", str(VMFERRY), "status", "--json"))
+    status = json.loads(settled_lab.run("bravo", ON_NODE, "status", "--json"))
     assert {node["name"]: node["hypervisor"]["state"] for node in status["nodes"]} == {
         "alpha": "up",
         "bravo": "up",
