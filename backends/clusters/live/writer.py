@@ -24,7 +24,7 @@ _WITHOUT_SYSV = ("env", "SYSTEMCTL_SKIP_SYSV=1")
 _INSUFFICIENT_PRIVILEGES = 4
 _OLD = 103
 _LONGEST_ARGUMENT = 16_000
-"""A longer patch goes to standard input: sshd takes no command line of any length."""
+"""Longer XML goes to standard input: sshd takes no command line of any length."""
 
 
 class LiveWriter(Writer):
@@ -37,8 +37,9 @@ class LiveWriter(Writer):
     async def send(self, command: Command) -> CommandResult:
         host = await self._host(command)
         argv, stdin = command.argv, command.stdin.encode()
-        if is_patch(command) and len(argv[-1]) > _LONGEST_ARGUMENT:
-            argv, stdin = (*argv[:-2], "--xml-pipe"), argv[-1].encode()
+        # The newest cibadmin takes only ASCII arguments, whatever the locale.
+        if len(command.xml) > _LONGEST_ARGUMENT or not command.xml.isascii():
+            argv, stdin = (*argv[:-2], "--xml-pipe"), command.xml.encode()
         timeout_s = WRITE_TIMEOUT_S
         if argv[:2] in _ENABLING:
             timeout_s = _ENABLING_TIMEOUT_S

@@ -6,11 +6,14 @@ import json
 
 import pytest
 
+from backends.model.commands.cib_commands import replace_element
 from support.app_operator import at_the_app
 from support.engine.acting import modify
 from support.engine.operator import DONE
+from support.waiting import until
+from support.workflow_helpers import found
 
-MARKUP = "[b]Shop[/b] &lt;a&gt; &amp; $(id)  \x9b2J"
+MARKUP = "[b]Shop[/b] &lt;a&gt; &amp; $(id)  &#x9b;2J"
 """XML has no escape character, but it has the CSI of one byte."""
 TAGS = """<configuration><tags>
   <tag id="shop"><obj_ref id="web2"/><obj_ref id="app1"/></tag>
@@ -51,6 +54,14 @@ def test_descriptions_stay_text_and_a_tag_moves_its_vms_live(site, operator):
     for vm, boot_id in boot_ids.items():
         assert (site.where(vm), site.wait_guest(vm).boot_id) == ("bravo", boot_id)
     assert site.where("web1") == "alpha"
+
+
+async def test_xml_with_letters_outside_ascii_is_written_unchanged(settled_lab, connect):
+    query = ("cibadmin", "--query", "--xpath", "//primitive[@id='web1']")
+    xml = settled_lab.cluster.ask(*query).replace("<primitive ", '<primitive description="Büro" ')
+    async with connect() as backend:
+        await backend.writer.send(replace_element(xml, "describe web1"))
+        await until(lambda: found(backend, "web1").description == "Büro", "the description")
 
 
 @pytest.mark.variant
