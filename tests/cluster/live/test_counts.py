@@ -18,12 +18,18 @@ ALWAYS = Counter({"login": 3, "members": 1, "probes": 1})
 WHEN_HARDENED = Counter({"login": 3, "sudo -n": 6, "sh -c": 8})
 """A second connection to each node for MaxSessions, finding and starting its relay to libvirt, and
 asking sudo what it allows."""
+WITH_OLDER_SCHEMA = Counter(scheduler=1)
+"""Pacemaker 3 upgrades the lab's schema for each run, so it gets no excerpt of the CIB. The whole
+CIB needs a further question: what the cluster would do anyway."""
 PROCESSES_PER_S = 15
 """Pacemaker's monitors and vmferry's samples go on while a busy machine takes longer."""
 
 
 def base_cost(lab):
-    return ALWAYS + WHEN_HARDENED if lab.is_enterprise else ALWAYS
+    cost = ALWAYS + WHEN_HARDENED if lab.is_enterprise else ALWAYS
+    if lab.run("alpha", "pacemakerd", "--version").startswith("Pacemaker 2."):
+        return cost
+    return cost + WITH_OLDER_SCHEMA
 
 
 def process_limit(lab, usual):

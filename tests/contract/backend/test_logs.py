@@ -37,7 +37,7 @@ async def test_a_migration_is_followed_across_nodes_and_no_reader_is_left(stage:
         reading.cancel()
         await asyncio.gather(reading, return_exceptions=True)
     steps = [
-        first(f"Initiating migrate_to operation {vm}_migrate_to_0"),
+        first(f"Requesting local execution of migrate_to operation for {vm}", source),
         first(f"Result of migrate_to operation for {vm}", source),
         first(f"Result of migrate_from operation for {vm}", target),
     ]
