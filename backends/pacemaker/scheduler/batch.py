@@ -148,9 +148,9 @@ def moves_together(
     """
     root = moves.without_earlier_moves(cib, vms, kept)
     version, part = cib_version(root), excerpt(root, vms, nodes)
-    if part is None or part.full_nodes.issuperset(nodes):
+    if part is None or part.uncertain_nodes.issuperset(nodes):
         return None
-    nodes = [node for node in nodes if node not in part.full_nodes]
+    nodes = [node for node in nodes if node not in part.uncertain_nodes]
     moves.make_readable_again(part.root, cib)
     if part.tied:
         question = moves.MovesQuestion(*moves.at_constraints(part.root), tuple(vms), version)

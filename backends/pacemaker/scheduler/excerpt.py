@@ -39,8 +39,9 @@ class Excerpt(Struct, frozen=True):
     """Whether a VM may move on once the constraint of its move is removed."""
     tied: bool
     """Whether a VM follows or avoids others, so that they may have to move as well."""
-    full_nodes: frozenset[str]
-    """Targets that may lack the capacity. Only the whole CIB decides a move to them."""
+    uncertain_nodes: frozenset[str]
+    """Targets that may lack the capacity, or leave a resource with two equally good nodes. Only the
+    whole CIB decides a move to them."""
     recovering: frozenset[str]
     """Resources that Pacemaker may start or recover, with the move or without."""
 
@@ -61,9 +62,10 @@ def excerpt(root: etree._Element, vms: Collection[str], nodes: Collection[str]) 
         _require(not (full_nodes and returning))
     except _Uncertain:
         return None
+    uncertain_nodes = full_nodes | cluster.find_unstable_targets(nodes)
     _remove(root, unneeded)
     etree.strip_elements(root, "utilization")
-    return Excerpt(root, returning, cluster.is_tied(vms), full_nodes, recovering)
+    return Excerpt(root, returning, cluster.is_tied(vms), uncertain_nodes, recovering)
 
 
 @dataclass(slots=True)
@@ -106,8 +108,7 @@ class _Cluster:
             self._check_clone(clone)
         for group in self._groups.values():
             self._check_group(group)
-        for name in self._links.dependents.keys() - self._clones.keys():
-            self._check_dependents(name)
+        _require(not self._has_equal_nodes(target=None))
 
     def _check_options(self) -> None:
         options = self._configured.options
@@ -128,9 +129,8 @@ class _Cluster:
                 case "rsc_colocation":
                     one, other = constraint.get("with-rsc", ""), constraint.get("rsc", "")
                     _require(abs(score_of(constraint.get("score")) or 0) == INFINITY)
-                    together = constraint.get("score", "").lstrip("+").upper() == "INFINITY"
-                    self._tie(links, one, other, simply=other in self.primitives and together)
                     follows = score_of(constraint.get("score")) == INFINITY
+                    self._tie(links, one, other, simply=other in self.primitives and follows)
                     links.dependents.setdefault(one, {})[other] = follows
                 case "rsc_ticket":
                     links.tied.add(constraint.get("rsc", ""))
@@ -187,38 +187,52 @@ class _Cluster:
         for member in members:
             _require(not member.meta().unsure and _stickiness(member.meta()) > 0)
 
-    def _check_dependents(self, name: str) -> None:
-        """Rule out that the resource's dependents make another node just as good as its own. The
-        number of all resources on these nodes would decide then."""
-        scores = self._merge_scores(name, frozenset())
-        for here in self._sum_stickiness(name):
-            others = [score for node, score in scores.items() if node != here]
-            _require(scores.get(here) not in others)
+    def _has_equal_nodes(self, target: str | None) -> bool:
+        """Whether dependents make two nodes equally good for a resource, once the moving VMs run on
+        `target`; `None` asks about now. The number of all resources on these nodes decides then."""
+        for name in self._links.dependents.keys() - self._clones.keys():
+            scores = self._merge_scores(name, target, frozenset())
+            for here in self._sum_stickiness(name, target).keys() & scores.keys():
+                candidates = [score for score in scores.values() if score >= scores[here]]
+                if len(set(candidates)) < len(candidates):
+                    return True
+        return False
 
-    def _merge_scores(self, name: str, visited: frozenset[str]) -> dict[str, int]:
+    def _merge_scores(
+        self, name: str, target: str | None, visited: frozenset[str]
+    ) -> dict[str, int]:
         """Return the resource's score for each node, with the preferences of its dependents."""
         locations = self._links.scores[name]
-        stickiness = self._sum_stickiness(name)
+        stickiness = self._sum_stickiness(name, target)
         scores = {node: _sum(locations.get(node, 0), stickiness[node]) for node in self._nodes}
         visited |= {name}
         for dependent, follows in self._links.dependents.get(name, {}).items():
             if dependent in visited:
                 continue
-            for node, score in self._merge_scores(dependent, visited).items():
+            for node, score in self._merge_scores(dependent, target, visited).items():
                 if follows:
                     scores[node] = _sum(scores[node], score)
                 elif score > 0:
                     scores[node] = _sum(scores[node], -score)
         return scores
 
-    def _sum_stickiness(self, name: str) -> Counter[str]:
+    def _sum_stickiness(self, name: str, target: str | None) -> Counter[str]:
         """Return the stickiness of a resource, with its members, on the nodes where it runs."""
         total: Counter[str] = Counter()
         for element in self._known[name].iter("primitive"):
             member = self._configured.primitive(element)
-            for node in self._activities.get(member.id, Activity()).nodes:
+            nodes = self._activities.get(member.id, Activity()).nodes
+            if nodes and target is not None and name in self._moving:
+                nodes = {target}
+            for node in nodes:
                 total[node] += _stickiness(member.meta())
         return total
+
+    def find_unstable_targets(self, targets: Collection[str]) -> frozenset[str]:
+        """The targets after whose move the load of the nodes decides whether everything stays."""
+        if not self.is_tied(self._moving):
+            return frozenset()
+        return frozenset(filter(self._has_equal_nodes, targets))
 
     def is_tied(self, vms: Collection[str]) -> bool:
         return not self._links.tied.isdisjoint(vms)

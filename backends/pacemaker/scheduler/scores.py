@@ -28,7 +28,7 @@ _PLAIN = re.compile(r"[\w-]*", re.ASCII)
 def request(cib: bytes, vm: str) -> tuple[tuple[str, ...], bytes]:
     """The command and its stdin. Raises `BadAnswer`."""
     part = excerpt(parse(cib, "cibadmin"), [vm], ())
-    stdin = cib if part is None or part.full_nodes else etree.tostring(part.root)
+    stdin = cib if part is None or part.uncertain_nodes else etree.tostring(part.root)
     plain = _PLAIN.match(vm)
     return ("sh", "-c", _SCRIPT, "vmferry", plain[0] if plain else ""), stdin
 

@@ -8,6 +8,7 @@ import pytest
 from lxml import etree
 
 from backends.pacemaker.scheduler.batch import moves_together
+from backends.pacemaker.scheduler.excerpt import excerpt
 from backends.pacemaker.scheduler.probes import without_empty_probes
 from support.pacemaker import large_clusters
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
@@ -73,7 +74,28 @@ def test_a_dependent_that_cancels_out_stickiness_needs_the_whole_cib(constraints
     root.find("configuration/constraints").extend(etree.fromstring(f"<all>{constraints}</all>"))
     asked = Cluster(etree.tostring(root), ("vm0000",), ("node3", "node4"), ())
     same_with_less(asked, constraints)
-    assert (moves_together(asked.cib, asked.vms, asked.nodes) is not None) == is_certain
+    assert (excerpt(root, asked.vms, asked.nodes) is not None) == is_certain
+
+
+def test_colocated_vms_that_move_together_need_no_whole_cib():
+    root = etree.fromstring(large_clusters.at_rest(4, 8))
+    root.find("configuration/constraints").append(etree.fromstring(colocate("vm0004", "INFINITY")))
+    asked = Cluster(etree.tostring(root), ("vm0000", "vm0004"), ("node3", "node4"), ())
+    assert same_with_less(asked, "together") == len(asked.nodes)
+
+
+@pytest.mark.parametrize("score", [100, 150])
+def test_a_dependent_that_cancels_out_stickiness_on_one_target_leaves_the_other_certain(score):
+    """From node2 the VM goes on to the node with the fewest resources."""
+    constraints = f"""<all>
+      <rsc_colocation id="apart" rsc="vm0008" with-rsc="vm0007" score="-INFINITY"/>
+      <rsc_location id="home" rsc="vm0008" node="node1" score="200"/>
+      <rsc_location id="second" rsc="vm0008" node="node2" score="{score}"/>
+    </all>"""
+    root = etree.fromstring(large_clusters.at_rest(4, 12))
+    root.find("configuration/constraints").extend(etree.fromstring(constraints))
+    asked = Cluster(etree.tostring(root), ("vm0007",), ("node2", "node3"), ())
+    assert same_with_less(asked, constraints) == 1
 
 
 def test_an_ordinary_cluster_is_answered_with_little() -> None:
