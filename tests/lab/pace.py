@@ -21,9 +21,11 @@ ENDLESS_MIB_PER_S = 1
 """What web1 dirties while it is copied, and twice what web2 does."""
 ANSWER_S = 20
 EVERY_S = 1.0
-"""Some three seconds is the shortest that a copy takes at its own speed."""
+"""A copy with a `migration_speed` takes at least three seconds."""
 
 DOMAINS = {vm.name: vm.domain_name for vm in VMS}
+WITHOUT_LIMIT = frozenset(vm.name for vm in VMS if not vm.migration_mib_per_s)
+"""Their copies can be over within `EVERY_S`. They keep a speed that is set beforehand."""
 
 
 def set_speed(lab: Lab, mib_per_s: int, vms: Collection[str] = tuple(DOMAINS)) -> None:
@@ -61,11 +63,19 @@ def slowed(lab: Lab, *vms: str) -> Iterator[None]:
 def held(lab: Lab, *vms: str) -> Iterator[None]:
     """Copies of these that begin before or meanwhile do not end before the block does; then they
     are over with."""
-    with _again_and_again(lambda: set_speed(lab, ENDLESS_MIB_PER_S, vms)):
-        yield
-    for node in lab.nodes:  # Pacemaker may have lost track of what is copied
+    _set_speed_everywhere(lab, ENDLESS_MIB_PER_S, WITHOUT_LIMIT.intersection(vms))
+    try:
+        with _again_and_again(lambda: set_speed(lab, ENDLESS_MIB_PER_S, vms)):
+            yield
+    finally:
+        _set_speed_everywhere(lab, UNLIMITED_MIB_PER_S, vms)
+
+
+def _set_speed_everywhere(lab: Lab, mib_per_s: int, vms: Collection[str]) -> None:
+    """Also reach a copy that has not begun, or that Pacemaker has lost track of."""
+    for node in lab.nodes:
         for vm in vms:
-            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), UNLIMITED_MIB_PER_S)
+            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), mib_per_s)
 
 
 @contextmanager
