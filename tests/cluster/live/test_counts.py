@@ -19,17 +19,18 @@ WHEN_HARDENED = Counter({"login": 3, "sudo -n": 6, "sh -c": 8})
 """A second connection to each node for MaxSessions, finding and starting its relay to libvirt, and
 asking sudo what it allows."""
 WITH_OLDER_SCHEMA = Counter(scheduler=1)
-"""Pacemaker 3 upgrades the lab's schema for each run, so it gets no excerpt of the CIB. The whole
-CIB needs a further question: what the cluster would do anyway."""
+"""Pacemaker 3 upgrades the lab's schema for each run, so moves are planned on the whole CIB."""
 PROCESSES_PER_S = 15
 """Pacemaker's monitors and vmferry's samples go on while a busy machine takes longer."""
 
 
-def base_cost(lab):
+def base_cost(lab, command):
     cost = ALWAYS + WHEN_HARDENED if lab.is_enterprise else ALWAYS
-    if lab.run("alpha", "pacemakerd", "--version").startswith("Pacemaker 2."):
-        return cost
-    return cost + WITH_OLDER_SCHEMA
+    plans_moves = command.startswith(("evacuate", "migrate"))
+    is_pacemaker_2 = lab.run("alpha", "pacemakerd", "--version").startswith("Pacemaker 2.")
+    if plans_moves and not is_pacemaker_2:
+        return cost + WITH_OLDER_SCHEMA
+    return cost
 
 
 def process_limit(lab, usual):
@@ -65,7 +66,7 @@ def test_a_query_asks_no_more_than_it_has_to(
     excess = []
     while len(excess) < 4 and min(excess, default=1) > 0:
         commands, processes, took_s = count(settled_lab, command, tmp_path)
-        assert ALWAYS <= commands <= base_cost(settled_lab) + most
+        assert ALWAYS <= commands <= base_cost(settled_lab, command) + most
         excess.append(processes - most_processes - PROCESSES_PER_S * max(0, took_s - usual_s))
     assert min(excess) <= 0
 
@@ -75,6 +76,6 @@ def test_a_move_asks_no_more_than_it_has_to(settled_lab, tmp_path):
     assert (
         ALWAYS + Counter(patch=2)
         <= commands
-        <= base_cost(settled_lab) + Counter(probes=10, scheduler=7, patch=2)
+        <= base_cost(settled_lab, "migrate") + Counter(probes=10, scheduler=7, patch=2)
     )
     assert processes <= process_limit(settled_lab, 900) + PROCESSES_PER_S * max(0, took_s - 9)
