@@ -28,6 +28,7 @@ KEYS = 200
 SETTLED_S = 12.0
 """After an examination, in which the scheduler is asked how each VM could leave."""
 BESIDE = "an empty Textual app"
+SELECTED_AT_REST = "▌●"
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,9 +118,12 @@ def keys(board: Terminal, empty: Terminal, size: str) -> Iterator[Row]:
 
 def drag(board: Terminal) -> Iterator[float]:
     """Carry the selected card back and forth across the board, once it has its verdicts."""
+    board.catch_up()  # The demo has moved cards meanwhile.
     board.type("\x1b[B")
-    board.until_sees("▌")
-    x, y = board.at("▌")
+    drained(board, 0.5)
+    board.catch_up()
+    board.until_sees(SELECTED_AT_REST)
+    x, y = board.at(SELECTED_AT_REST)
     board.type(f"\x1b[<0;{x + 4};{y}M\x1b[<32;{x + 8};{y}M")
     board.until_sees("Esc back")
     drained(board, SETTLED_S)

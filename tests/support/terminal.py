@@ -37,6 +37,7 @@ class Terminal:
         self._argv = argv
         self._environment = {"TERM": "xterm-256color", "LANG": "C.UTF-8", **environment}
         self._written = bytearray()
+        self._undrawn = bytearray()
 
     def __enter__(self) -> Self:
         self._ours, theirs = pty.openpty()
@@ -92,19 +93,27 @@ class Terminal:
 
     def read(self, within_s: float) -> bool:
         """Take in what is written next; whether there was anything."""
+        self._undrawn.clear()
         chunk = self.take(within_s)
-        self._written += chunk
-        self._stream.feed(chunk)
+        self.catch_up()
         return bool(chunk)
+
+    def catch_up(self) -> None:
+        """Draw what `take` has returned since the last `read`."""
+        self._written += self._undrawn
+        self._stream.feed(bytes(self._undrawn))
+        self._undrawn.clear()
 
     def take(self, within_s: float) -> bytes:
         """What is written next, without drawing it; nothing, where nothing comes."""
         if not select.select([self._ours], [], [], max(0.0, within_s))[0]:
             return b""
         try:
-            return os.read(self._ours, 65536)
+            chunk = os.read(self._ours, 65536)
         except OSError:  # the program has gone
             return b""
+        self._undrawn += chunk
+        return chunk
 
     def quiet(self, for_s: float) -> None:
         """Read until nothing was written for a while."""
