@@ -60,12 +60,17 @@ help:
 demo: $(STAMP)
 	@$(BIN)/vmferry demo
 
+# A tenth of the tests takes most of the time: those of whole commands and of the board.
+ALL_TESTS   := unit simulated simulation contract
+QUICK_TESTS := unit contract simulated/operations/staged simulated/tui/test_move.py \
+  simulation/test_simulation.py
+
 # These tests hardly wait, and each worker imports them all: one for each core is enough.
 test: JOBS = $(shell nproc)
 test: $(STAMP)
 	VMFERRY_TEST_PATIENCE=$${VMFERRY_TEST_PATIENCE:-60} VMFERRY_TEST_QUICK=$(if $(THOROUGH),,1) \
 	  $(BIN)/pytest -n $(JOBS) --maxprocesses 8 --dist worksteal \
-	  -m 'not lab' tests/unit tests/simulated tests/simulation tests/contract
+	  -m 'not lab' $(addprefix tests/,$(if $(THOROUGH),$(ALL_TESTS),$(QUICK_TESTS)))
 
 # More workers than cores, since these often wait. On the lab, each worker has a cluster of its own.
 PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20

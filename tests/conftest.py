@@ -34,7 +34,6 @@ gc.set_threshold(THRESHOLD)
 pytest_plugins = [
     "lab.fixture",
     "support.engine.tally",
-    "support.quick_run",
     "support.second_try",
     "release.plugin",
 ]

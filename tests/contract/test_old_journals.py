@@ -117,7 +117,6 @@ def remember(backend: SimulatedBackend, vm: str, calls: Sequence[Sequence[Any]])
             history[slot] = replace(operation, call_id=found[0], at=found[1])
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("last_was_sent", [True, False], ids=["sent", "not sent"])
 @pytest.mark.parametrize("case", CASES)
 @virtually

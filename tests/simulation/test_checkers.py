@@ -111,7 +111,6 @@ def test_exit_code_0_without_the_goal_is_a_complaint(monkeypatch: pytest.MonkeyP
     assert "exited with 0, but has not done it" in complaint
 
 
-@pytest.mark.quick_cases(every=8)
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_no_goal_is_reached_by_doing_nothing(operation: str, monkeypatch) -> None:
     monkeypatch.setitem(OPERATIONS, operation, replace(OPERATIONS[operation], line="clear --help"))
@@ -129,7 +128,6 @@ def test_a_disturbance_excuses_a_failure_only_for_a_while(delay_s, is_excused, m
     assert (not complaints) == is_excused
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "case",
     [

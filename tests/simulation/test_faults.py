@@ -114,7 +114,6 @@ FAULTS = {
 and the complaint."""
 
 
-@pytest.mark.quick_cases("not protected")
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     replacements, where, complaint = FAULTS[fault]
@@ -282,7 +281,6 @@ FAULTS_WITH_A_CASE = {
 """Like `FAULTS`, but with the one case that shows each."""
 
 
-@pytest.mark.quick_cases(every=7)
 @pytest.mark.parametrize("fault", FAULTS_WITH_A_CASE)
 def test_a_fault_is_found_in_its_case(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     replacements, case, complaint = FAULTS_WITH_A_CASE[fault]
@@ -369,7 +367,6 @@ FAULTS_IN_A_POWER_CUT = {
 """test_outages.py runs these cases without the faults."""
 
 
-@pytest.mark.quick_cases(every=10)
 @pytest.mark.parametrize("fault", FAULTS_IN_A_POWER_CUT)
 def test_a_fault_is_found_in_a_power_cut(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     replacements, case, complaints = FAULTS_IN_A_POWER_CUT[fault]

@@ -11,7 +11,6 @@ from simulation.search import run
 from simulation.trial import Case
 
 
-@pytest.mark.quick_cases("within-obstacles")
 @pytest.mark.parametrize("outage", OUTAGES)
 def test_undisturbed_the_guests_shut_down_and_run_again(outage: str) -> None:
     result = run(Case(0, outage))
@@ -19,7 +18,6 @@ def test_undisturbed_the_guests_shut_down_and_run_again(outage: str) -> None:
     assert result.possible
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(
     ("outage", "disturbance", "moment"),
     [

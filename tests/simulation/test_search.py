@@ -6,14 +6,11 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
 
-import pytest
-
 from simulation.__main__ import _read_cases, _report
 from simulation.caching import cache_pure_functions
 from simulation.trial import Case, Result, run
 
 
-@pytest.mark.thorough
 def test_caches_do_not_change_any_trace() -> None:
     lines = ("0 migrate replica-stale@1", "0 migrate copy-fails@1", "0 migrate vmferry-moves-it@1")
     cases = [*map(Case.parse, lines)]

@@ -55,7 +55,6 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
     assert not {str(case): said for case in cases if (said := run(case).complaints)}
 
 
-@pytest.mark.quick_cases(every=10)
 @pytest.mark.parametrize(
     "case",
     [
@@ -201,7 +200,6 @@ def test_each_disturbance_has_its_moments() -> None:
     assert set(DISTURBANCES) - fitting == set()
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_case_gives_the_same_trace_in_another_process(seed: int) -> None:
     result = seeded(seed)

@@ -247,7 +247,6 @@ def at_other_loads(cluster: Cluster, percent: float) -> Cluster:
     return replace(cluster, vms=tuple(replace(each, cpu_percent=percent) for each in cluster.vms))
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("scenario", SCENARIOS)
 async def test_who_judges_what_is_new_alone_comes_to_the_same_as_who_judges_all(
     scenario: str,

@@ -79,7 +79,6 @@ def test_only_what_the_plan_has_is_sent_and_only_after_a_yes(run, world, line):
     assert sent == [each["purpose"] for each in plan["commands"]]
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("line", ["adopt wiki", f"fix {BARE}"])
 def test_undo_restores_the_configuration(run, world, line):
     before = configuration(world)

@@ -22,7 +22,6 @@ def ballooned(**room):
     return backend
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "command",
     [

@@ -26,7 +26,6 @@ def with_record(pairs):
     return backend
 
 
-@pytest.mark.quick_cases("status", "clear")
 @pytest.mark.parametrize(
     ("pairs", "kind", "advice"),
     [(LATER, "a later vmferry", "upgrade vmferry"), (DAMAGED, "damaged record", "by hand")],

@@ -50,7 +50,6 @@ def test_a_command_changes_the_demo_and_leaves_no_journal(vmferry, home: Path) -
     assert "XDG_STATE_HOME" not in os.environ
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("line", "code", "text"),
     [

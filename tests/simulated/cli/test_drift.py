@@ -113,7 +113,6 @@ def test_secrets_stay_in_the_file_and_out_of_the_plan(site, secret):
     assert "hunter2" in site.home.files[FILE]
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("error", [KeyboardInterrupt, Refused("lost")])
 @pytest.mark.parametrize("written", [1, 2])
 def test_an_interrupted_update_is_reported_until_it_is_repeated(site, monkeypatch, written, error):
@@ -224,7 +223,6 @@ def without(tag, xml):
     return edited
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "line",
     [

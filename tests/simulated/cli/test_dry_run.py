@@ -46,7 +46,6 @@ ACTS: list[tuple[str, Callable[[], SimulatedBackend]]] = [
 ]
 
 
-@pytest.mark.quick_cases("--yes")
 @pytest.mark.parametrize("options", [[], ["--yes", "--allow-reboot"], ["--read-only"]], ids=str)
 @pytest.mark.parametrize(("act", "scene"), ACTS, ids=[act for act, _ in ACTS])
 def test_it_prints_the_plan_and_writes_nothing(
@@ -63,7 +62,6 @@ def test_it_prints_the_plan_and_writes_nothing(
     assert written(backend) == [] and list(home.iterdir()) == []
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(("act", "scene"), ACTS, ids=[act for act, _ in ACTS])
 def test_its_json_is_the_plan_that_the_act_itself_tells_first(
     vmferry: Vmferry, act: str, scene: Callable[[], SimulatedBackend]

@@ -100,7 +100,6 @@ def start_without(site):
     site.world.advance(120)
 
 
-@pytest.mark.quick_cases("fail_twice", "standby_by_hand", "evacuate_partly")
 @pytest.mark.parametrize(
     "displace",
     [
@@ -122,7 +121,6 @@ def test_any_operator_brings_the_vms_home(site, displace):
         assert "nothing to do" in site.type(f"failback {node}")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("order", [(NODE, "bravo"), ("bravo", NODE)])
 def test_a_vm_that_was_evacuated_twice_ends_on_its_first_node(site, order):
     empty_vm_by_vm(site)
@@ -132,7 +130,6 @@ def test_a_vm_that_was_evacuated_twice_ends_on_its_first_node(site, order):
     assert site.places == site.before
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("displace", [fail_over, standby_by_hand, evacuate])
 def test_a_vm_that_was_moved_away_before_stays_away(site, displace):
     site.type(f"move {site.former[0]} bravo")
@@ -160,7 +157,6 @@ def test_the_own_journal_does_not_fetch_a_vm_that_has_been_home(site, vmferry):
     assert "nothing to do" in vmferry("failback", NODE, "--yes", on=site.backend).err
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("kept", [0, 1])
 def test_without_the_records_of_that_time_the_vms_are_not_known(site, kept):
     evacuate(site)
@@ -169,7 +165,6 @@ def test_without_the_records_of_that_time_the_vms_are_not_known(site, kept):
     assert f"it is not known which VMs ran on {NODE}" in site.type(f"failback {NODE}", code=4)
 
 
-@pytest.mark.thorough
 def test_older_records_are_read_if_the_newest_do_not_tell(site, monkeypatch):
     evacuate(site)
     monkeypatch.setattr(displaced, "DEPTHS", (1, 2))
@@ -179,7 +174,6 @@ def test_older_records_are_read_if_the_newest_do_not_tell(site, monkeypatch):
     assert site.places == site.before
 
 
-@pytest.mark.thorough
 def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
     list_files = SimulatedHistory.list_files
 

@@ -72,7 +72,6 @@ def after_the_plan(monkeypatch, change):
     monkeypatch.setattr(runner, "confirm_facts", confirm)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("line", RESTARTS)
 def test_the_plan_is_refused_for_a_file_that_libvirt_rejects(site, line):
     site.break_file()

@@ -55,7 +55,6 @@ def opened(home: Path) -> int:
     return len(list((home / ".local/state/vmferry/acts").glob("*.jsonl")))
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "args",
     [["migrate", "web2", "charlie"], ["clear", "web2"], ["evacuate", "charlie"]],
@@ -75,7 +74,6 @@ def test_with_yes_what_was_left_open_is_finished_first(
     assert opened(home) == 0
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("lines_that_fit", [1, 2, 3, 4])
 def test_a_disk_that_fills_up_in_the_middle_says_what_is_left_in_the_cluster(
     vmferry: Vmferry, home: Path, monkeypatch: pytest.MonkeyPatch, lines_that_fit: int

@@ -64,7 +64,6 @@ def test_the_examples_of_the_readme_work(vmferry):
     assert site.locate_guests()["web1"] == "bravo" and site.locate_guests()["wiki"]
 
 
-@pytest.mark.thorough
 def test_an_adoption_and_a_fix_can_be_reverted(vmferry):
     site, guide = Site(vmferry, "by-hand", vms=10), read_guide("live-migration")
     adopt, fix = re.findall("by-hand (.*) --dry-run", guide)
@@ -84,7 +83,6 @@ def test_patch_day_brings_all_guests_back(vmferry):
     assert site.locate_guests() == before and not site.list_standby()
 
 
-@pytest.mark.thorough
 def test_the_update_for_debian_is_read_from_the_configuration(vmferry, home):
     setting = find_block(PATCH_DAY, "update =")
     (home / "config.toml").write_text(setting)
@@ -92,7 +90,6 @@ def test_the_update_for_debian_is_read_from_the_configuration(vmferry, home):
     assert tomllib.loads(setting)["update"] in plan
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("options", re.findall(r"\| `(.*--pause.*?)`", PATCH_DAY))
 def test_a_paused_rolling_reboot_continues(vmferry, options):
     site = Site(vmferry)
@@ -102,7 +99,6 @@ def test_a_paused_rolling_reboot_continues(vmferry, options):
     assert "charlie" in site.locate_guests().values()
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(
     ("comment", "code", "standby"),
     [
@@ -120,7 +116,6 @@ def test_each_choice_after_a_failed_update_works(vmferry, comment, code, standby
     assert site.list_standby() == standby
 
 
-@pytest.mark.thorough
 def test_one_node_is_emptied_and_gets_its_vms_back(vmferry):
     site = Site(vmferry)
     before = site.locate_guests()
@@ -130,7 +125,6 @@ def test_one_node_is_emptied_and_gets_its_vms_back(vmferry):
     assert site.locate_guests() == before
 
 
-@pytest.mark.thorough
 def test_a_planned_power_cut_ends_with_the_same_vms_on_the_same_nodes(vmferry):
     site, guide = Site(vmferry), read_guide("power-cut")
     before = site.locate_guests()
@@ -150,7 +144,6 @@ def test_the_check_has_the_performance_data_of_the_guide(vmferry):
     assert re.findall(r"(\w+)=", said) == re.findall(r"`(\w+)`", sentence)
 
 
-@pytest.mark.thorough
 def test_the_night_is_in_the_logs_and_in_the_report(vmferry, home, monkeypatch):
     monkeypatch.chdir(home)
     site = Site(vmferry, "night", vms=24)
@@ -170,7 +163,6 @@ def test_a_confirmed_fencing_brings_the_vms_back(vmferry):
     assert site.locate_guests()["db-replica"] in ("alpha", "bravo", "charlie")
 
 
-@pytest.mark.thorough
 def test_our_column_beside_pcs_and_crm_works(vmferry):
     site, untried = Site(vmferry, "by-hand"), set(ROWS)
 

@@ -253,7 +253,6 @@ def test_yes_at_the_prompt_moves_with_progress_on_one_line(home: Path) -> None:
     assert "web1 is on bravo: " in terminal.written
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("typed", ["\n", "n\n", "\x04", "web1\n"])
 def test_anything_but_yes_changes_nothing(home: Path, typed: str) -> None:
     with on_terminal(home, "migrate", "web1", "bravo", speed=20) as terminal:

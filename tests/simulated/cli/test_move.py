@@ -57,7 +57,6 @@ def test_nothing_moves_unless_all_can(vmferry: Vmferry, line: str, code: int, sa
     assert said in ended.err
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "line",
     [

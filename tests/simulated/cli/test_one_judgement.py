@@ -62,7 +62,6 @@ def disturb(world, draw):
         world.execute(constraint_commands.move(vm, node).argv)
 
 
-@pytest.mark.quick_cases("calm", "node-loss", "unfit")
 @pytest.mark.parametrize(
     ("scenario", "seed"),
     [*((name, 1) for name in SCENARIOS), *((None, seed) for seed in range(GENERATED))],

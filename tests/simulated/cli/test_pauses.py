@@ -6,7 +6,6 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import Failure, PauseReason
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     "line",
     [

@@ -36,7 +36,6 @@ def after(scenario, seconds):
     return backend
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("words", [*COMMANDS, ("why", "delta")])
 @pytest.mark.parametrize(
     ("scenario", "cause", "step"),
@@ -62,14 +61,12 @@ def test_the_history_of_a_lost_node_has_all_its_guests(vmferry):
     assert {each["vm"] for each in why["casualties"]} == {each["vm"] for each in problem["down"]}
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("words", [("status",), ("check",), ("why", "web1")])
 def test_the_first_line_has_the_real_error(vmferry, words):
     first = vmferry(*words, on=after("failed", 60)).out.splitlines()[0]
     assert "Broken pipe" in first and "failed: 1" not in first
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("words", [*COMMANDS, ("report", "-")])
 def test_a_start_that_fails_everywhere_needs_no_history(vmferry, words):
     failures = tuple(Failure("gitlab", n.name, "start", 1, "not qcow2", 9_900.0) for n in NODES)
@@ -149,7 +146,6 @@ def starting(for_s, lease="", **more):
     return WithSanlock(replace(WELL, vms=(vm,)))
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("words", [("status",), ("check", "--quick"), ("why", "gitlab")])
 @pytest.mark.parametrize(
     ("lease", "cause"), [("", "has not finished"), (" ADD", "waits for a sanlock lease")]
@@ -177,7 +173,6 @@ def is_starting(guest):
     return guest.activity is not None and guest.activity.stage is Stage.START
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("words", [("check",), ("status",), ("why", "web1")])
 @pytest.mark.parametrize(
     ("scenario", "step"), [("stubborn", "vmferry abort web1"), ("no-probes", "setmaxdowntime")]

@@ -142,7 +142,6 @@ def test_the_table_has_every_command_that_changes_a_cluster():
     assert {line.split()[0] for line in ALL} == {name for t in titles for name in SECTIONS[t]}
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("line", ALL)
 def test_a_command_can_be_repeated_after_its_success(vmferry, line):
     site = Site(vmferry, ALL[line])
@@ -151,7 +150,6 @@ def test_a_command_can_be_repeated_after_its_success(vmferry, line):
     assert bool(site.writer.sent) == (line in ACTS)
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("line", ALL)
 @pytest.mark.parametrize("sent", sized([1, 2, 3], quick=[1]))
 def test_a_command_can_be_repeated_after_an_interruption(vmferry, line, sent):

@@ -45,7 +45,6 @@ def test_a_skipped_vm_that_still_runs_is_a_failure(vmferry):
     assert ended.code == 1 and "skipped web2" in ended.err
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("vms", ["web1,web2", "web1 web2", "tag:web", "web2,TAG:Web,"])
 def test_each_form_of_a_list_moves_the_same_vms(vmferry, vms):
     ended = vmferry("move", *vms.split(), "charlie", "--yes", "--json", on=calm())
@@ -54,7 +53,6 @@ def test_each_form_of_a_list_moves_the_same_vms(vmferry, vms):
     assert places == {"web1": "charlie", "web2": "charlie"}
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     "command",
     [

@@ -57,7 +57,6 @@ COMMANDS = [
 NOT_YET = ["record", "replay"]
 
 
-@pytest.mark.quick_cases("command0")
 @pytest.mark.parametrize(
     ("kind", "code"),
     [

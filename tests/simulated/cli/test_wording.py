@@ -21,7 +21,6 @@ FURTHER_COMMANDS = {
 LABEL = re.compile(r"^(vmferry|warning|note|why|because): ")
 
 
-@pytest.mark.quick_cases("node-loss", "unfit")
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_a_message_has_one_colon_at_most(vmferry, scenario):
     chained = []

@@ -23,7 +23,6 @@ async def test_the_demo_is_alive_within_five_seconds() -> None:
         assert loads != [vm.cpu_percent for vm in first.vms]
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("scenario", SCENARIOS)
 @pytest.mark.parametrize(("nodes", "vms"), [(1, 0), (2, 3), (4, 16), *sized([(9, 40)], quick=[])])
 async def test_every_scenario_runs_in_a_cluster_of_any_size(
@@ -63,7 +62,6 @@ async def test_the_scenarios_show_what_they_say() -> None:
     assert max(len(vm.id) for vm in names.vms) == 200
 
 
-@pytest.mark.thorough
 async def test_a_busy_cluster_stays_healthy_for_an_hour() -> None:
     async with SimulatedBackend(speed=0) as backend:
         moves = 0

@@ -7,7 +7,6 @@ from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.world import World
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS))
 def test_a_move_is_predicted_the_same_without_the_settled_vms(scenario):
     world = scenarios.build(scenario, 4, 24, 1, 1_700_000_000.0)

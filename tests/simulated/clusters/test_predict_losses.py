@@ -13,7 +13,6 @@ from backends.model.cluster import Phase
 from backends.model.commands import constraint_commands
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS))
 def test_the_actions_are_those_for_the_whole_cluster(scenario, monkeypatch):
     world = SimulatedBackend(5, 40, 1, 0, scenario).world

@@ -12,7 +12,6 @@ from backends.model.errors import VmferryError
 from support.mobility_claims import contradictions
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("scenario", SCENARIOS)
 @pytest.mark.parametrize("after_s", [0, 20])
 async def test_whatever_tells_of_a_vm_tells_the_same(scenario: str, after_s: int) -> None:

@@ -55,7 +55,6 @@ def order_after(backend, first, then):
     backend.world.state.configured()
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("way", EvacuationWay)
 @pytest.mark.parametrize("planned", [set(), {"web1"}], ids=["empty", "occupied"])
 async def test_a_latecomer_survives_its_failed_copy(backend, journal, way, planned):

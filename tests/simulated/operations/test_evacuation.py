@@ -78,7 +78,6 @@ async def test_plan_lists_targets_and_reboots_and_sends_nothing(
     assert written(backend) == []
 
 
-@pytest.mark.thorough
 async def test_the_plan_of_a_large_node_takes_a_few_simulations() -> None:
     """Each takes seconds in a large cluster."""
     async with SimulatedBackend(8, 500, 1, speed=0, scenario="calm") as large:
@@ -252,7 +251,6 @@ async def test_failure_stops_evacuation_and_remaining_vms_stay(
     assert found(backend, "db-primary").constraints == ()
 
 
-@pytest.mark.thorough
 async def test_stopped_evacuation_reports_vm_locations_without_failing(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -309,7 +307,6 @@ async def test_refused_evacuation_gives_the_reason() -> None:
             await plan_evacuation(backend, "bravo")
 
 
-@pytest.mark.thorough
 async def test_ending_standby_offers_to_return_the_vms(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -358,7 +355,6 @@ async def test_evacuation_interrupted_before_standby_is_cleaned_up(
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
 
 
-@pytest.mark.quick_cases(every=2)
 @BOTH
 async def test_evacuation_interrupted_in_standby_is_finished(
     backend: SimulatedBackend, journal: Journal, way: EvacuationWay
@@ -372,7 +368,6 @@ async def test_evacuation_interrupted_in_standby_is_finished(
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
 
-@pytest.mark.thorough
 async def test_evacuation_interrupted_before_any_move_reports_that(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -66,7 +66,6 @@ async def audit_finds_room(backend):
     return all(each.fate is Fate.STARTED for each in report.vms)
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     ("sizes", "free"),
     [

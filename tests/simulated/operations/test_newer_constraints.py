@@ -72,7 +72,6 @@ async def test_rescue_keeps_ban_set_after_its_plan(backend, journal, mode):
     assert constraint_ids(backend) == [BAN]
 
 
-@pytest.mark.quick_cases(every=2)
 @MODES
 @AGES
 async def test_resumed_rescue_keeps_newer_ban(backend, journal, mode, is_old):

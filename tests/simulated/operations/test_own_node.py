@@ -61,7 +61,6 @@ async def test_no_warning_unless_vmferry_reboots_its_own_node(backend, journal):
     assert not warning(await propose(backend, journal, command=()))
 
 
-@pytest.mark.thorough
 async def test_continue_finds_own_node_and_warns_only_until_its_reboot(backend, journal):
     await confirm_and_run(await propose(backend, journal, pauses=[Pause.AFTER]))
     for is_due in (True, True, False):
@@ -72,7 +71,6 @@ async def test_continue_finds_own_node_and_warns_only_until_its_reboot(backend, 
     assert reboots(journal, backend) == ["bravo", "alpha", "charlie"]
 
 
-@pytest.mark.thorough
 async def test_continue_warns_if_the_next_command_reboots_own_node(backend, journal):
     await run_on(backend, "bravo")
     await confirm_and_run(await propose(backend, journal, "bravo", pauses=[Pause.BEFORE]))

@@ -71,7 +71,6 @@ async def begin(backend, journal):
     return vms, queue, running
 
 
-@pytest.mark.quick_cases("no limit")
 async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     vms, seen = list_vms(backend), []
     plan = await planned_move(backend, vms, "bravo", journal)
@@ -83,7 +82,6 @@ async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     assert written_as_planned(backend) == [*map(str, plan.work.commands)]
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("may_delete", [True, False])
 async def test_the_way_back_clears_all_histories_first(backend, journal, monkeypatch, may_delete):
     vms = list_vms(backend)
@@ -98,7 +96,6 @@ async def test_the_way_back_clears_all_histories_first(backend, journal, monkeyp
     assert str(plan.work.commands[0]) == written(backend)[2]
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_stop_lets_only_the_running_copies_end(backend, journal):
     vms, queue, running = await begin(backend, journal)
     queue.stop()
@@ -108,7 +105,6 @@ async def test_a_stop_lets_only_the_running_copies_end(backend, journal):
     assert unfinished(journal) == []
 
 
-@pytest.mark.quick_cases("no limit")
 async def test_a_pause_holds_no_vm_and_can_be_resumed(backend, journal):
     vms, queue, running = await begin(backend, journal)
     queue.pause()
@@ -119,7 +115,6 @@ async def test_a_pause_holds_no_vm_and_can_be_resumed(backend, journal):
     assert list_arrived(backend, vms) == vms
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_removed_vm_stays(backend, journal):
     vms, queue, running = await begin(backend, journal)
     queue.remove(vms[-1])
@@ -127,7 +122,6 @@ async def test_a_removed_vm_stays(backend, journal):
     assert list_arrived(backend, vms) == vms[:-1]
 
 
-@pytest.mark.quick_cases("no limit")
 async def test_no_copy_begins_after_ctrl_c(backend, journal):
     vms, _, running = await begin(backend, journal)
     running.cancel()
@@ -138,7 +132,6 @@ async def test_no_copy_begins_after_ctrl_c(backend, journal):
     assert list_arrived(backend, vms) == vms[:2]
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_failed_copy_calls_the_rest_off(backend, journal):
     vms, _, running = await begin(backend, journal)
     backend.world.execute(("virsh", "domjobabort", backend.world.guest(vms[1]).domain))
@@ -157,7 +150,6 @@ def delay_recall(backend, vms, monkeypatch) -> None:
     monkeypatch.setattr(recall, "hold_waiting", hold_late)
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_copy_that_outruns_ctrl_c_is_not_left_in_maintenance(backend, journal, monkeypatch):
     vms, _, running = await begin(backend, journal)
     delay_recall(backend, vms, monkeypatch)
@@ -169,7 +161,6 @@ async def test_a_copy_that_outruns_ctrl_c_is_not_left_in_maintenance(backend, jo
     await next_start(backend, journal)
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_copy_that_begins_during_the_recall_is_guarded(backend, journal, monkeypatch):
     vms, queue, running = await begin(backend, journal)
     delay_recall(backend, vms, monkeypatch)
@@ -179,7 +170,6 @@ async def test_a_copy_that_begins_during_the_recall_is_guarded(backend, journal,
     assert (len(done), done) == (3, list_arrived(backend, vms))
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_waiting_vm_that_may_no_longer_migrate_is_not_restarted(backend, journal):
     vms, _, running = await begin(backend, journal)
     backend.world.execute(f"crm_resource -r {vms[-1]} -m -p allow-migrate -v false".split())
@@ -187,7 +177,6 @@ async def test_a_waiting_vm_that_may_no_longer_migrate_is_not_restarted(backend,
     assert list_arrived(backend, vms) == vms[:-1]
 
 
-@pytest.mark.quick_cases("no limit")
 async def test_a_backup_that_begins_meanwhile_only_delays_its_vm(backend, journal):
     vms, queue, running = await begin(backend, journal)
     backend.world.guest(vms[3]).job = "Backup"
@@ -197,7 +186,6 @@ async def test_a_backup_that_begins_meanwhile_only_delays_its_vm(backend, journa
     assert list_arrived(backend, vms) == vms
 
 
-@pytest.mark.quick_cases("migration-limit")
 async def test_a_vm_on_drbd_never_waits_in_the_cib(backend, journal):
     vms = list_vms(backend)
     replicas.on_drbd(backend, vms[-1], replicas.connected())

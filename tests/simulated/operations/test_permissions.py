@@ -67,7 +67,6 @@ async def unstandby(backend, journal):
     await carry_out(end_standby, backend, "alpha", journal)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("workflow", "word"),
     [

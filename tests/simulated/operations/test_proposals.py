@@ -129,7 +129,6 @@ def both_texts(proposal: AnyProposal, capsys: pytest.CaptureFixture[str]) -> tup
     return capsys.readouterr().out, text(proposal_dialog(replace(proposal, fallback=None), print))
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     "operation",
     [
@@ -240,7 +239,6 @@ async def test_a_bystander_that_came_to_harm_is_named_instead_of_a_success(conte
     assert not any(each.stage is Stage.DONE for each in reports)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("vm", "ending"),
     [
@@ -256,7 +254,6 @@ async def test_harm_to_a_bystander_does_not_hide_how_a_move_has_ended(context, v
     assert error.what.startswith("cache was restarted") and error.what.endswith(ending)
 
 
-@pytest.mark.thorough
 async def test_harm_to_a_bystander_does_not_hide_the_summary_of_an_evacuation(context):
     proposal = await propose_evacuation(context, "charlie")
     meanwhile(context.backend, "standby", partial(restart_cache, context.backend))
@@ -337,7 +334,6 @@ async def test_an_evacuation_names_the_vm_that_its_moves_displace(journal):
         assert boots(backend) == before
 
 
-@pytest.mark.thorough
 async def test_an_evacuation_without_live_moves_claims_no_duration(journal, capsys):
     backend = small(nodes=2, vms=2)
     backend.world.guest("web1").allow_migrate = False
@@ -366,7 +362,6 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
         assert leader.host == follower.host != node and leader.boots == 1
 
 
-@pytest.mark.thorough
 async def test_last_line_names_the_node_to_which_a_vm_returned(context):
     reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
     assert place(context.backend, "vpn") == "alpha"

@@ -106,7 +106,6 @@ async def test_each_move_keeps_its_constraint_or_does_not(
     assert unfinished(journal) == []
 
 
-@pytest.mark.thorough
 async def test_queue_runs_moves_one_by_one_on_request(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -193,7 +192,6 @@ async def test_nothing_is_sent_during_a_colleagues_migration(
         assert place(backend, "web1") == "bravo"
 
 
-@pytest.mark.thorough
 async def test_the_time_that_is_left_is_known_once_a_rate_was_measured(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -142,7 +142,6 @@ class Failing(Writer):
         return answer
 
 
-@pytest.mark.quick_cases("after")
 @pytest.mark.parametrize("before", [True, False], ids=["before", "after"])
 @pytest.mark.parametrize(
     "word", ["into maintenance", "cli-prefer", "--refresh", "out of maintenance"], ids=str

@@ -70,7 +70,6 @@ async def test_a_dependent_that_restarts_too_stays_on_its_node(crowded, journal)
     assert left_behind(crowded) == []
 
 
-@pytest.mark.quick_cases(every=3)
 @one_or_several
 @pytest.mark.parametrize("stage", [Stage.FOLLOWING, Stage.CLEARING])
 async def test_a_killed_restart_is_finished_on_the_same_node(crowded, journal, vms, stage):

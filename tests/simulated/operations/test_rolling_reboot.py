@@ -139,7 +139,6 @@ async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
     assert found(backend, "mail").own_target_role is None and left_behind(backend) == []
 
 
-@pytest.mark.thorough
 async def test_vms_that_make_room_return_as_well(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -259,7 +258,6 @@ async def test_one_guest_may_shut_itself_down_on_a_rebooted_node(backend, journa
     assert backend.world.state.hosts[second].boots == 1 + goes_on
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("command", [("reboot",), ()])
 async def test_a_reboot_that_stops_no_guest_takes_a_plain_yes(backend, journal, command):
     plan = await plan_rolling_reboot(backend, ["charlie"], command=command)
@@ -343,7 +341,6 @@ async def test_second_operator_sees_the_rolling_reboot_and_is_refused(
         await plan_rolling_reboot(backend, ["alpha"], mark="carl@desk since noon")
 
 
-@pytest.mark.thorough
 async def test_rolling_reboot_pauses_where_requested(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -380,7 +377,6 @@ POINTS = (
 )
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("point", POINTS)
 async def test_rolling_reboot_continues_after_a_kill_at_any_point(
     backend: SimulatedBackend, journal: Journal, point: str
@@ -394,7 +390,6 @@ async def test_rolling_reboot_continues_after_a_kill_at_any_point(
     assert (left_behind(backend), marks(backend), unfinished(journal)) == ([], [], [])
 
 
-@pytest.mark.thorough
 async def test_rolling_reboot_is_recognized_without_marks_or_old_history(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -79,7 +79,6 @@ async def test_a_start_foresees_the_memory_of_stopped_vms_and_asks_if_it_is_shor
             await carry_out(run_proposal, short, Consent())
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     "kind", ["restart", "power off", "maintenance", "unmanage", "refresh", "prefer", "ban"]
 )

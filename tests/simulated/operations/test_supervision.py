@@ -113,7 +113,6 @@ async def test_a_move_sends_what_was_shown_and_its_result_gives_the_next_plan_a_
     assert forecast.expected_s == pytest.approx(arrival.result.duration_s, rel=0.05)
 
 
-@pytest.mark.thorough
 async def test_a_colleagues_migration_gives_the_next_plan_a_figure(scene):
     await scene.given(memory_bytes=8000 * MiB, migration_speed_bytes_per_s=None)
     world = scene.backend.world
@@ -168,7 +167,6 @@ async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
     await scene.check(TARGET)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("protect", [True, False])
 async def test_hopeless_migration_is_aborted_and_suggested_pause_works(scene, protect):
     await scene.given(migrate_to_timeout_s=60)
@@ -186,7 +184,6 @@ async def test_hopeless_migration_is_aborted_and_suggested_pause_works(scene, pr
     await scene.check(TARGET)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("own", [{}, {"migration_downtime": "2000"}])
 async def test_a_small_budget_also_lowers_the_pause(scene, own):
     await scene.given(parameters=own, dirty_rate_bytes_per_s=40 * MiB)
@@ -265,7 +262,6 @@ async def test_a_read_only_vmferry_takes_no_sample(scene):
     assert forecast.copied_bytes and forecast.dirty_rate_bytes_per_s is None
 
 
-@pytest.mark.thorough
 async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):
     await scene.given(memory_bytes=4000 * MiB, migrate_to_timeout_s=None)
     context = await with_report(Context(scene.backend, scene.journal))
@@ -292,7 +288,6 @@ async def test_a_move_does_not_rely_on_the_protection_of_an_earlier_one(scene):
     await scene.check(SOURCE)
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("protect", [True, False])
 @pytest.mark.parametrize("error", [Unreachable, TimedOut, CommandFailed])
 async def test_an_abort_is_repeated_until_the_copy_has_ended(scene, error, protect):

@@ -100,7 +100,6 @@ async def test_balance_moves_no_vm_that_would_have_to_be_throttled(journal):
         busy = moved
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     ("trait", "value", "obstacle", "cure"),
     [
@@ -122,7 +121,6 @@ async def test_balance_names_its_obstacle_and_the_cure(journal, trait, value, ob
     assert obstacle in answer.why and cure in answer.fix
 
 
-@pytest.mark.thorough
 async def test_evacuation_and_failback_begin_with_the_largest_vm(journal):
     async with calm(0) as backend:
         leaving = targets_of(await plan_evacuation(backend, "charlie"))

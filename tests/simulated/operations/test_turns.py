@@ -27,7 +27,6 @@ async def backend():
         assert (rebooted(cluster, before), left_behind(cluster)) == (set(), [])
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, moved):
     before, copies = await configured(backend), {}
@@ -43,7 +42,6 @@ async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, mov
     assert await configured(backend) == before
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
 @pytest.mark.parametrize("failing", PAIR)
 @pytest.mark.parametrize("moved", PAIR)
@@ -77,7 +75,6 @@ async def test_an_evacuation_holds_a_vm_during_the_copy_that_it_is_ordered_after
     assert "the migration of web1" in str(error)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, journal, moved):
     backend.world.guest("dns1").after = ("web1",)
@@ -88,7 +85,6 @@ async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, 
     assert "the migration of web1 was aborted" in str(error)
 
 
-@pytest.mark.thorough
 async def test_a_restart_that_the_plan_warned_of_is_reported_as_such(journal):
     async with calm() as backend:
         companion = backend.world.guest("dns1")
@@ -111,7 +107,6 @@ async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):
         assert rebooted(backend, before).isdisjoint(PAIR)
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("aborted", PAIR)
 @pytest.mark.parametrize("moved", PAIR)
 async def test_the_abort_of_either_copy_ends_the_move(backend, journal, tmp_path, moved, aborted):

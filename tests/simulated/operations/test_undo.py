@@ -21,7 +21,6 @@ async def undo(backend: Backend, journal: Journal) -> None:
     await confirm_and_run(await propose_undo(Context(backend, journal), past))
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(
     ("kind", "name"),
     [
@@ -66,7 +65,6 @@ async def test_vms_that_were_moved_together_move_back_together(journal: Journal)
         assert past_actions(journal, backend.cluster) == ()
 
 
-@pytest.mark.thorough
 async def test_actions_of_the_same_second_are_listed_in_their_order(journal: Journal) -> None:
     async with calm() as backend:
         names = [vm.id for vm in backend.cluster.vms if vm.managed][:6]

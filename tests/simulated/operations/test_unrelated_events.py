@@ -132,7 +132,6 @@ async def unstandby(context):
     return await propose_unstandby(context, "charlie")
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize(
     "propose", [evacuation, moves, restarts, rolling_reboot, balance, unstandby]
 )
@@ -144,14 +143,12 @@ async def test_the_end_of_a_bystander_is_a_note(context, propose, event):
     assert [each.vm for each in reports if each.is_note] == ["web2"]
 
 
-@pytest.mark.thorough
 async def test_a_guest_that_stops_with_a_disabled_one_is_a_note(context):
     proposal = await moves(context)
     at_first_write(context.backend, stop("api"))
     assert "it depends on api" in notes(await confirm_and_run(proposal))["cache"]
 
 
-@pytest.mark.thorough
 async def test_a_colleagues_move_with_a_restart_is_a_note(context):
     proposal = await moves(context)
     at_first_write(context.backend, move("legacy-erp", "bravo"))
@@ -216,7 +213,6 @@ TAKEN_AWAY = {"stop": stop("gitlab"), "delete": delete("gitlab"), "move": move("
 BEFALLEN = TAKEN_AWAY | {"restart": restart("gitlab"), "power off": power_off("gitlab")}
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("event", BEFALLEN)
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "in the queue"])
 async def test_an_evacuation_goes_on_whatever_befalls_a_queued_vm(context, event, is_at_plan):
@@ -230,7 +226,6 @@ async def test_an_evacuation_goes_on_whatever_befalls_a_queued_vm(context, event
     assert reports[-1].text.startswith("charlie is in standby and empty")
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("event", TAKEN_AWAY)
 async def test_a_named_vm_that_is_taken_away_fails_the_move_after_the_others(context, event):
     proposal = await propose_move(context, ["build-7", "gitlab", "web1"], "bravo")
@@ -240,7 +235,6 @@ async def test_a_named_vm_that_is_taken_away_fails_the_move_after_the_others(con
     assert place(context.backend, "web1") == "bravo"
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("event", [stop, delete])
 async def test_a_vm_that_ends_while_the_plan_is_open_does_not_hold_up_the_others(context, event):
     proposal = await moves(context)
@@ -250,7 +244,6 @@ async def test_a_vm_that_ends_while_the_plan_is_open_does_not_hold_up_the_others
     assert place(context.backend, "gitlab") == "bravo"
 
 
-@pytest.mark.thorough
 async def test_a_move_that_a_colleague_has_made_while_the_plan_was_open_counts(context):
     proposal = await moves(context)
     await confirm_and_run(await propose_move(context, ["build-7"], "bravo"))
@@ -279,7 +272,6 @@ async def failback(context):
     return await propose_failback(context, "charlie")
 
 
-@pytest.mark.thorough
 async def test_a_failback_does_without_a_vm_that_was_stopped(context):
     proposal = await failback(context)
     last = proposal.migrations.verdicts[-1].vms[0]
@@ -287,7 +279,6 @@ async def test_a_failback_does_without_a_vm_that_was_stopped(context):
     assert (await confirm_and_run(proposal))[-1].text.endswith(f"moved; skipped {last}")
 
 
-@pytest.mark.thorough
 async def test_a_latecomer_is_followed_and_counted(context):
     proposal = await evacuation(context)
     await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
@@ -296,7 +287,6 @@ async def test_a_latecomer_is_followed_and_counted(context):
     assert "web2" in notes(reports) and "4 moved live" in reports[-1].text
 
 
-@pytest.mark.thorough
 async def test_the_last_line_has_no_outdated_summary_if_the_copy_of_a_latecomer_fails(context):
     context = Context(context.backend, context.journal)
     context.backend.world.guest("web2").memory_bytes = 4096 * MiB
@@ -316,7 +306,6 @@ def back_up(backend, vm, for_s):
     asyncio.get_running_loop().call_later(for_s, setattr, guest, "job", None)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("propose", [evacuation, moves, rolling_reboot])
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
 async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at_plan):
@@ -333,7 +322,6 @@ async def test_a_vm_with_a_backup_moves_after_the_others(context, propose, is_at
     assert any("waiting up to 15" in each.text for each in reports)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("is_at_plan", [True, False], ids=["at the plan", "after it"])
 async def test_a_failback_moves_a_vm_with_a_backup_last(context, is_at_plan):
     proposal = await failback(context)
@@ -360,7 +348,6 @@ async def test_a_move_waits_for_the_backup_of_a_vm_that_moves_along(context):
     assert place(context.backend, "cache") == "bravo"
 
 
-@pytest.mark.thorough
 async def test_an_endless_backup_keeps_only_its_own_vm_on_the_node(context):
     proposal = await evacuation(context)
     back_up(context.backend, "build-7", 7200)

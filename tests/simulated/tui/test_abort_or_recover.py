@@ -56,7 +56,6 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         await operator.until_sees("its guest was not restarted")
 
 
-@pytest.mark.thorough
 async def test_our_own_aborted_move_ends_without_a_second_alarm(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -80,7 +79,6 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await operator.until_sees("aborted by the operator")
 
 
-@pytest.mark.thorough
 async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -102,7 +100,6 @@ async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
         assert operator.app.screen is operator.main
 
 
-@pytest.mark.thorough
 async def test_abort_says_why_it_cannot_be_done(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -176,7 +173,6 @@ async def test_a_guarded_migration_survives_its_timeout(
         assert not left_behind(operator)
 
 
-@pytest.mark.thorough
 async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -204,7 +200,6 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         assert not left_behind(operator)
 
 
-@pytest.mark.thorough
 async def test_a_stalled_copy_is_named_once_and_more_downtime_lets_it_arrive(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -262,7 +257,6 @@ async def test_one_dialog_offers_to_finish_to_abort_or_to_keep_copying(
         assert (vm_of(operator, "web1").node, boots(operator)) == ("alpha", before)
 
 
-@pytest.mark.thorough
 async def test_speed_says_what_is_known_and_what_is_not(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -279,7 +273,6 @@ async def test_speed_says_what_is_known_and_what_is_not(
         assert not operator.app.screen.query_one("#confirm").display
 
 
-@pytest.mark.thorough
 async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -316,7 +309,6 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         assert 'on-fail="block"' in writes(operator)[0]
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("action", ["abort", "guard"])
 async def test_read_only_says_why_nothing_is_offered(journal: Journal, action: str) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm", read_only=True)
@@ -331,7 +323,6 @@ async def test_read_only_says_why_nothing_is_offered(journal: Journal, action: s
         assert not writes(operator)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(("key", "asked"), [("D", "The"), ("a", "Abort the")])
 async def test_who_asks_why_a_guest_will_be_rebooted_can_prevent_it_there(
     journal: Journal, key: str, asked: str

@@ -53,7 +53,6 @@ def elsewhere(backend: SimulatedBackend, vm: str) -> str:
     return next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
 
 
-@pytest.mark.thorough
 async def test_a_vm_that_is_picked_up_and_dropped_arrives(
     table: Table, backend: SimulatedBackend
 ) -> None:
@@ -71,7 +70,6 @@ async def test_a_vm_that_is_picked_up_and_dropped_arrives(
     assert not table.ui.alarms
 
 
-@pytest.mark.thorough
 async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
     table.moving.picked_up(("web1",))
     table.moving.put_back()
@@ -79,7 +77,6 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
     assert not table.board.verdicts
 
 
-@pytest.mark.thorough
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
     evacuating = EvacuateAction(table.runner, table.queue, table.doctor)
     returning = EndStandbyAction(table.runner, table.queue, FailbackService(table.runner, {}))
@@ -127,7 +124,6 @@ async def test_what_is_not_migrating_is_neither_rescued_nor_helped(
         assert proposal.enter is None and proposal.typed is None, "nothing can be confirmed"
 
 
-@pytest.mark.thorough
 async def test_a_migration_is_aborted_and_the_guest_not_restarted(
     table: Table, backend: SimulatedBackend
 ) -> None:
@@ -143,7 +139,6 @@ async def test_a_migration_is_aborted_and_the_guest_not_restarted(
     assert not table.ui.alarms
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("marked", [(), ("web1", "web2")])
 async def test_clearing_names_the_record_of_a_vmferry_that_was_just_killed(
     table: Table, backend: SimulatedBackend, marked: tuple[str, ...]
@@ -164,7 +159,6 @@ async def test_clearing_names_the_record_of_a_vmferry_that_was_just_killed(
     assert "web1 has on-fail=block" in said and "repeat this after 20 s" in said
 
 
-@pytest.mark.thorough
 async def test_constraints_are_cleared_where_there_are_any(
     table: Table, backend: SimulatedBackend
 ) -> None:
@@ -181,7 +175,6 @@ async def test_constraints_are_cleared_where_there_are_any(
     assert not found(backend, "web1").constraints
 
 
-@pytest.mark.thorough
 async def test_who_asks_while_the_cluster_is_examined_is_answered_by_one_more(table: Table) -> None:
     for _ in range(3):
         table.doctor.examine()
@@ -192,7 +185,6 @@ async def test_who_asks_while_the_cluster_is_examined_is_answered_by_one_more(ta
     assert known.report is not None and not known.examination.failed
 
 
-@pytest.mark.thorough
 async def test_only_what_vmferry_can_fix_itself_is_offered(journal: Journal) -> None:
     async with SimulatedBackend(3, 12, 1, 0, "unfit") as backend:
         table = Table(backend, journal)
@@ -229,7 +221,6 @@ async def test_without_anything_highlighted_each_says_what_to_select(
     assert shown == ["web1"]
 
 
-@pytest.mark.thorough
 async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     table: Table, backend: SimulatedBackend
 ) -> None:
@@ -260,7 +251,6 @@ async def test_a_rolling_reboot_reserves_the_nodes_but_not_the_vms(table) -> Non
     assert table.queue.objection_to_change(["alpha"])
 
 
-@pytest.mark.thorough
 async def test_a_batch_blocks_neither_moves_nor_the_fix_of_another_vm(table, backend) -> None:
     stops = {vm: plan_change(backend.cluster, ChangeKind.STOP, vm) for vm in ("web1", "web2")}
     batch = await propose_changes(table.runner.context, stops)

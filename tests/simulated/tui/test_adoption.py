@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
@@ -18,7 +16,6 @@ async def until_done_without_alarm(operator: Operator) -> None:
     await operator.until(is_done, "its end", step_s=0.3)
 
 
-@pytest.mark.thorough
 async def test_a_released_vm_keeps_the_cursor(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(3, 4, 1, 0, "calm"), journal) as operator:
         operator.board.select("web2")
@@ -45,7 +42,6 @@ async def test_a_dim_card_is_adopted_and_keeps_the_cursor(journal: Journal) -> N
         assert (guest.host, guest.boots, guest.maintenance) == ("charlie", 1, False)
 
 
-@pytest.mark.thorough
 async def test_a_dim_card_says_why_it_cannot_be_moved(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(3, 4, 1, 0, "by-hand"), journal) as operator:
         await operator.until_sees("· wiki")
@@ -57,7 +53,6 @@ async def test_a_dim_card_says_why_it_cannot_be_moved(journal: Journal) -> None:
         await operator.until_sees("wiki has no resource")
 
 
-@pytest.mark.thorough
 async def test_the_palette_adopts_the_selected_domain(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(3, 4, 1, 0, "by-hand"), journal) as operator:
         await operator.until_sees("· wiki")

@@ -34,7 +34,6 @@ async def test_the_target_that_a_migration_would_fail_to_says_reboot_and_why(
         await operator.until_sees("LIVE")
 
 
-@pytest.mark.thorough
 async def test_nobody_waits_for_the_doctor(backend: Faulty, journal: Journal) -> None:
     backend.answers.clear()
     async with at_the_app(backend, journal) as operator:
@@ -71,7 +70,6 @@ async def test_the_plan_says_it_and_enter_alone_does_not_confirm_it(
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
     backend: Faulty, journal: Journal
 ) -> None:
@@ -89,7 +87,6 @@ async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
         assert boots(operator) == before
 
 
-@pytest.mark.thorough
 async def test_a_confirmed_failure_that_does_not_come_is_a_live_migration(
     backend: Faulty, journal: Journal
 ) -> None:

@@ -48,7 +48,6 @@ async def test_a_node_without_libvirt_is_not_relied_on(journal: Journal) -> None
         await operator.until_sees("✔ can lose any node")
 
 
-@pytest.mark.thorough
 async def test_the_scheduler_is_asked_again_only_after_a_change(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -87,7 +86,6 @@ async def test_no_verdict_outlives_a_lost_node(
         await operator.until_sees("no failover: without")
 
 
-@pytest.mark.thorough
 async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -118,7 +116,6 @@ async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
         assert backend.cluster.migrations
 
 
-@pytest.mark.thorough
 async def test_an_audit_that_fails_is_shown_and_tried_again(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -135,7 +132,6 @@ async def test_an_audit_that_fails_is_shown_and_tried_again(
         await operator.until_sees("✔ can lose any node")
 
 
-@pytest.mark.thorough
 def test_many_audits_in_a_row_need_no_pause_but_endless_ones_keep_to_their_share() -> None:
     budget, begun = node_losses.Budget(share=0.1, credit_s=30), []
     for second in range(10_000):
@@ -146,7 +142,6 @@ def test_many_audits_in_a_row_need_no_pause_but_endless_ones_keep_to_their_share
     assert len(begun) == pytest.approx(1030, abs=1)
 
 
-@pytest.mark.thorough
 async def test_the_dialog_of_a_move_says_that_it_mends_it(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import VMState
@@ -46,7 +44,6 @@ async def test_a_restart_says_loudly_that_the_guest_is_rebooted(
         assert written(backend) == []
 
 
-@pytest.mark.thorough
 async def test_maintenance_needs_no_word_because_nothing_stops(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -58,7 +55,6 @@ async def test_maintenance_needs_no_word_because_nothing_stops(
         await operator.until(lambda: found(backend, "web1").maintenance, "maintenance")
 
 
-@pytest.mark.thorough
 async def test_an_action_is_found_by_the_word_of_other_tools(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -78,7 +74,6 @@ async def test_power_off_takes_another_word_than_a_shutdown(
         assert not operator.sees("STOP")
 
 
-@pytest.mark.thorough
 async def test_one_undo_moves_back_all_that_were_moved_together(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 
-import pytest
 from textual.containers import VerticalScroll
 
 from backends.clusters.simulated import SimulatedBackend
@@ -72,7 +71,6 @@ async def test_read_only_cannot_type(journal: Journal) -> None:
         assert not operator.sees("TYPING")
 
 
-@pytest.mark.thorough
 async def test_a_flood_is_taken_to_its_end(backend: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(backend, journal) as operator:
         console = await open_console(operator, "web1")
@@ -88,7 +86,6 @@ async def test_a_flood_is_taken_to_its_end(backend: SimulatedBackend, journal: J
         await operator.until_sees("newest")
 
 
-@pytest.mark.thorough
 async def test_earlier_output_is_there_when_the_console_is_opened_again(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -113,7 +110,6 @@ async def test_the_command_opens_the_console_and_ends_with_it(
     assert (app.return_code, errors) == (0, [])
 
 
-@pytest.mark.thorough
 async def test_the_command_says_that_there_is_no_such_vm(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

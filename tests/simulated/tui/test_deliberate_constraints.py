@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import ConstraintKind, Operation
@@ -68,7 +66,6 @@ async def test_what_is_to_be_kept_names_the_new_node_and_stays(journal: Journal)
         assert (preferred(operator), banned(operator)) == (["charlie"], set(KEPT_FROM))
 
 
-@pytest.mark.thorough
 async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal) -> None:
     backend = SimulatedBackend(nodes=5, vms=12, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=(120, 50)) as operator:
@@ -83,7 +80,6 @@ async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal
         assert (preferred(operator), banned(operator)) == ([], set(KEPT_FROM))
 
 
-@pytest.mark.thorough
 async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -111,7 +107,6 @@ async def test_a_dropped_vm_that_would_return_stays_by_default(backend, journal)
         assert preferred(operator) == ["charlie"]
 
 
-@pytest.mark.thorough
 async def test_of_several_dropped_vms_only_one_that_would_return_is_pinned(backend, journal):
     backend.world.guest("web1").preferences["alpha"] = 500
     backend.world.state.configured()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-import pytest
 from textual.containers import VerticalScroll
 from textual.content import Content
 
@@ -30,7 +29,6 @@ async def test_a_dialog_says_how_much_of_it_is_below_its_edge(
         await operator.until(lambda: not operator.sees("below"), "at its end")
 
 
-@pytest.mark.thorough
 async def test_a_dialog_of_which_all_is_seen_says_of_nothing_that_it_is_below(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -43,7 +41,6 @@ async def test_a_dialog_of_which_all_is_seen_says_of_nothing_that_it_is_below(
         await operator.until_sees("below")
 
 
-@pytest.mark.thorough
 async def test_a_key_held_down_scrolls_a_dialog_line_by_line(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -58,7 +55,6 @@ async def test_a_key_held_down_scrolls_a_dialog_line_by_line(
         await operator.until(lambda: dialog.query_one(VerticalScroll).scroll_y == 3, "three lines")
 
 
-@pytest.mark.thorough
 async def test_no_notice_covers_a_dialog_and_none_is_lost(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -74,7 +70,6 @@ async def test_no_notice_covers_a_dialog_and_none_is_lost(
         await operator.until_sees("stalled: web2")
 
 
-@pytest.mark.thorough
 async def test_escape_first_closes_an_error_that_covers_cards(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -89,7 +84,6 @@ async def test_escape_first_closes_an_error_that_covers_cards(
         await operator.until(lambda: not operator.sees("/ web"), "the filter is removed")
 
 
-@pytest.mark.thorough
 async def test_a_verdict_has_the_same_glyph_in_the_plan_as_on_the_board(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -101,7 +95,6 @@ async def test_a_verdict_has_the_same_glyph_in_the_plan_as_on_the_board(
         await operator.until_sees("⊘ REBOOT")
 
 
-@pytest.mark.thorough
 async def test_all_buttons_fit_at_eighty_columns(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -155,7 +148,6 @@ async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(backend, journal):
     async with at_the_app(backend, journal, (80, 24)) as operator:
         await operator.drag("web1", "bravo")

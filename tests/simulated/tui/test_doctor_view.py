@@ -61,7 +61,6 @@ async def until_fixed(operator: Operator, check: str) -> None:
     )
 
 
-@pytest.mark.thorough
 async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
@@ -101,7 +100,6 @@ async def test_a_fix_is_shown_before_it_is_sent_and_afterwards_the_finding_is_go
         assert boots(operator) == before
 
 
-@pytest.mark.thorough
 async def test_what_is_alike_is_fixed_together_or_one_by_one(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
@@ -153,7 +151,6 @@ async def test_what_restarts_a_guest_waits_by_default_until_its_vm_stops(
         assert boots(operator) == before | {"web1": before["web1"] + 1}
 
 
-@pytest.mark.thorough
 async def test_of_several_some_may_wait_already(unfit: SimulatedBackend, journal: Journal) -> None:
     guest = unfit.world.guest("web2")
     guest.parameters = guest.started_with = {"migration_downtime": "50ms"}
@@ -196,7 +193,6 @@ async def test_a_restart_now_needs_the_typed_word(
         assert vm_of(operator, "web1").node is not None
 
 
-@pytest.mark.thorough
 async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(needing_a_restart(unfit), journal) as operator:
         await at_the_doctor(operator)
@@ -213,7 +209,6 @@ async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Jo
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_what_waits_is_carried_out_by_a_later_run_too(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
@@ -243,7 +238,6 @@ async def test_read_only_shows_the_fix_and_says_why_it_is_not_offered(journal: J
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_a_fix_is_offered_while_another_guest_is_being_migrated(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
@@ -277,7 +271,6 @@ async def test_the_selected_vm_has_its_checklist(unfit: SimulatedBackend, journa
         await operator.until_sees("6 errors, 5 warnings")
 
 
-@pytest.mark.thorough
 async def test_keys_that_do_nothing_now_say_why(unfit: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(unfit, journal, size=(120, 60)) as operator:
         await at_the_doctor(operator)
@@ -291,7 +284,6 @@ async def test_keys_that_do_nothing_now_say_why(unfit: SimulatedBackend, journal
         await operator.until_sees("nothing to fix")
 
 
-@pytest.mark.thorough
 async def test_strange_names_are_shown_literally(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 0, "names")
     async with at_the_app(backend, journal, size=(160, 60)) as operator:
@@ -311,7 +303,6 @@ async def test_strange_names_are_shown_literally(journal: Journal) -> None:
         await propose(operator, "resource: on-fail", "Fix [/nope]: on-fail")
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("size", [(60, 16), (80, 24), (140, 40)])
 async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
     unfit: SimulatedBackend, journal: Journal, size: tuple[int, int]

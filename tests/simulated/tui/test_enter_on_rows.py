@@ -49,7 +49,6 @@ async def queue_some(operator: Operator) -> None:
     await confirm(operator)
 
 
-@pytest.mark.quick_cases("resources")
 @pytest.mark.parametrize("view", TABLES)
 async def test_enter_on_a_row_leads_somewhere(journal: Journal, view: str) -> None:
     backend = SimulatedBackend(4, 12, 1, 0, "calm")
@@ -87,7 +86,6 @@ async def test_a_failure_leads_to_its_whole_reason_and_to_its_vm(journal: Journa
         await operator.until(lambda: operator.main.selection.vm == failure.resource, "its VM")
 
 
-@pytest.mark.thorough
 async def test_a_command_leads_to_what_went_in_and_came_out(journal: Journal) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(120, 50)) as operator:
@@ -102,7 +100,6 @@ async def test_a_command_leads_to_what_went_in_and_came_out(journal: Journal) ->
         assert operator.sees(asked.stdout.text.splitlines()[0][:40])
 
 
-@pytest.mark.thorough
 async def test_an_event_leads_to_its_vm_and_what_happened_around_it(journal: Journal) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:

@@ -1,7 +1,5 @@
 """The events that a move leaves on the board."""
 
-import pytest
-
 from backends.model.commands import constraint_commands
 from support.app_operator import at_the_app
 from widgets.tables.timeline import Timeline
@@ -20,7 +18,6 @@ async def test_on_the_board_a_move_is_one_event_and_a_failure_has_its_error(back
         await operator.until_sees("Broken pipe")
 
 
-@pytest.mark.thorough
 async def test_our_own_move_is_one_event_of_ours(backend, journal):
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.drag("web1", "bravo")

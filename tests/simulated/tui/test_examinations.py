@@ -76,7 +76,6 @@ async def test_a_report_of_another_configuration_says_so_and_is_renewed(
         )
 
 
-@pytest.mark.thorough
 async def test_one_examination_at_a_time_and_one_more_when_asked_meanwhile(
     journal: Journal,
 ) -> None:
@@ -118,7 +117,6 @@ async def test_who_relies_on_an_old_report_has_the_cluster_examined_again(journa
         assert backend.begun == 3, "who comes meanwhile waits for that one"
 
 
-@pytest.mark.thorough
 async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
     journal: Journal,
 ) -> None:
@@ -133,7 +131,6 @@ async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
         assert not operator.sees("not examined")
 
 
-@pytest.mark.thorough
 async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
     journal: Journal,
 ) -> None:
@@ -143,7 +140,6 @@ async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
         await operator.until_sees("✖ not examined: a bug in vmferry")
 
 
-@pytest.mark.thorough
 async def test_a_libvirt_that_comes_and_goes_is_not_examined_each_time(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:

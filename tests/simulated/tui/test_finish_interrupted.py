@@ -31,7 +31,6 @@ async def test_what_a_later_version_wrote_is_reported(journal: Journal) -> None:
         await operator.until_sees("another format")
 
 
-@pytest.mark.thorough
 async def test_damaged_migration_results_are_reported(tmp_path: Path) -> None:
     (tmp_path / "migrations.json").write_text("{")
     async with at_the_app(SimulatedBackend(3, 2, 1, 1, "calm"), Journal(tmp_path)) as operator:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
@@ -30,7 +28,6 @@ async def test_it_is_one_page_with_the_keys_of_the_view_in_sight(backend, journa
             await operator.press("escape")
 
 
-@pytest.mark.thorough
 async def test_typing_searches_and_escape_first_ends_the_search(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -47,7 +44,6 @@ async def test_typing_searches_and_escape_first_ends_the_search(
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
 
 
-@pytest.mark.thorough
 async def test_it_finds_the_past(backend: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(backend, journal) as operator:
         await open_help(operator)

@@ -67,7 +67,6 @@ async def test_two_keys_step_through_the_changes_and_a_line_says_where_one_is(
     assert not operator.sees("THE PAST")
 
 
-@pytest.mark.thorough
 async def test_escape_leads_back_to_the_present_from_every_view(operator: Operator) -> None:
     await back(operator)
     for key in "2345":
@@ -93,7 +92,6 @@ async def test_nothing_can_be_done_to_the_cluster_from_there(operator: Operator)
     assert not [sent for sent in operator.backend.commands.sent if sent.writes]
 
 
-@pytest.mark.thorough
 async def test_the_present_goes_on_beneath(operator: Operator) -> None:
     await back(operator)
     tell(operator, "crm_standby", "--node", "delta", "--update", "on")
@@ -105,7 +103,6 @@ async def test_the_present_goes_on_beneath(operator: Operator) -> None:
     )
 
 
-@pytest.mark.thorough
 async def test_a_cluster_that_records_nothing_says_so(journal: Journal) -> None:
     backend = SimulatedBackend(3, 4, 1, 0, "calm")
     backend.world.decisions.kept.clear()
@@ -124,7 +121,6 @@ async def test_the_events_are_full_from_the_start_each_effect_below_its_cause(
     assert operator.sees("delta was put in standby (by ann with crm_standby on alpha)")
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     ("wanted", "there"), [("web1", "timed out"), ("delta", "standby"), ("node-lost", "bravo")]
 )
@@ -145,7 +141,6 @@ def rows(operator: Operator) -> list[str]:
     return [f"{event.text} {event.vm} {event.node} {event.kind}" for event in events]
 
 
-@pytest.mark.thorough
 async def test_an_entry_leads_to_the_board_of_its_moment(operator: Operator) -> None:
     await operator.press("4")
     await operator.until_sees("bravo was lost")
@@ -160,7 +155,6 @@ async def test_an_entry_leads_to_the_board_of_its_moment(operator: Operator) -> 
     await operator.until(lambda: screen.selection.node == "bravo", "it is highlighted")
 
 
-@pytest.mark.thorough
 async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "night")
     journal.last_viewed.note("demo", backend.world.state.now - 8 * 3600)
@@ -187,7 +181,6 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
         assert not operator.sees("4 Events •"), "it was told before"
 
 
-@pytest.mark.thorough
 async def test_an_operators_own_standby_is_no_bad_news(journal: Journal) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     journal.last_viewed.note("demo", backend.world.state.now - 1)
@@ -221,7 +214,6 @@ async def test_why_tells_who_began_it_and_what_would_have_saved_the_guest(
     )
 
 
-@pytest.mark.thorough
 async def test_why_is_about_the_very_entry_under_the_cursor(operator: Operator) -> None:
     """web1 has known worse; what is asked about is the ban that was left behind."""
     await operator.press("4")
@@ -237,7 +229,6 @@ async def test_why_is_about_the_very_entry_under_the_cursor(operator: Operator) 
         await operator.until(lambda: isinstance(operator.app.screen, MainScreen), "read")
 
 
-@pytest.mark.thorough
 async def test_why_of_what_happened_since_the_board_was_opened(operator: Operator) -> None:
     tell(operator, "crm_standby", "--node", "charlie", "--update", "on")
     await simulated(operator).advance(60)
@@ -248,7 +239,6 @@ async def test_why_of_what_happened_since_the_board_was_opened(operator: Operato
     assert "(by root with crm_standby on alpha)" in read(operator)
 
 
-@pytest.mark.thorough
 async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
     journal: Journal,
 ) -> None:
@@ -269,14 +259,12 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         await operator.until_sees("d Details")
 
 
-@pytest.mark.thorough
 async def test_the_past_is_not_changed(operator: Operator) -> None:
     await back(operator)
     await operator.press("c")
     await operator.until_sees("You are viewing the past")
 
 
-@pytest.mark.thorough
 async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:
     await operator.press("4")
     await operator.until_sees("bravo was lost")
@@ -290,7 +278,6 @@ async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:
     assert "remove its constraints" not in read(operator)
 
 
-@pytest.mark.thorough
 async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journal) -> None:
     backend = SimulatedBackend(speed=0, scenario="calm")
     async with at_the_app(backend, journal) as operator:
@@ -302,7 +289,6 @@ async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journa
         assert "web1 was paused for" in read(operator)
 
 
-@pytest.mark.thorough
 async def test_old_events_are_explained_only_when_their_list_is_opened(journal, monkeypatch):
     backend, asked = SimulatedBackend(4, 9, 1, 0, "night"), set()
     decided = backend.record.decided

@@ -30,7 +30,6 @@ async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, jo
             assert not operator.sees(f"● {said}")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("key", "aD")
 async def test_a_dialog_counts_down_to_the_reboot(key, journal):
     async with small("stubborn", journal) as operator:
@@ -56,7 +55,6 @@ async def test_a_guarded_copy_that_never_arrives_is_still_a_problem(journal):
         assert "⚠ web1's migration" in operator.lines()[0]
 
 
-@pytest.mark.thorough
 async def test_a_recovered_vm_is_not_said_to_stay(journal):
     async with small("failed", journal) as operator:
         monitor = operator.controller.health_monitor
@@ -74,7 +72,6 @@ async def test_a_recovered_vm_is_not_said_to_stay(journal):
         assert not stays()
 
 
-@pytest.mark.thorough
 async def test_a_checklist_begins_with_what_is_wrong(journal):
     async with small("unfit", journal) as operator:
         operator.board.select("web1")
@@ -84,7 +81,6 @@ async def test_a_checklist_begins_with_what_is_wrong(journal):
         assert all("✖ error" in line for line in operator.lines()[y + 1 : y + 3])
 
 
-@pytest.mark.thorough
 async def test_long_lines_of_a_dialog_go_on_below_their_words(journal):
     async with small("night", journal) as operator:
         operator.board.select("web1")
@@ -94,7 +90,6 @@ async def test_long_lines_of_a_dialog_go_on_below_their_words(journal):
         assert re.match(r"  \S", operator.lines()[y + 1][x:])
 
 
-@pytest.mark.thorough
 async def test_escape_closes_a_notice(backend, journal):
     async with at_the_app(backend, journal) as operator:
         operator.controller.runner.ui.notify("in the way", timeout_s=3600)
@@ -117,14 +112,12 @@ async def test_a_ban_that_protects_a_vm_is_not_offered_as_a_leftover(journal):
         assert operator.sees("protects")
 
 
-@pytest.mark.thorough
 async def test_nothing_is_called_quiet_before_the_history_is_read(journal, monkeypatch):
     monkeypatch.setattr(Controller, "read_history", lambda _: None)
     async with small("night", journal) as operator:
         await operator.until_sees("reading the history")
 
 
-@pytest.mark.thorough
 async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal):
     async with small("calm", journal) as operator:
         operator.step_s = STRIDE_S
@@ -142,7 +135,6 @@ async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal
         )
 
 
-@pytest.mark.thorough
 async def test_events_and_why_give_one_figure_for_an_outage(journal):
     async with small("stop-fails", journal) as operator:
 
@@ -157,7 +149,6 @@ async def test_events_and_why_give_one_figure_for_an_outage(journal):
         assert operator.sees(f"was down for {told()[0]}")
 
 
-@pytest.mark.thorough
 async def test_a_reboot_does_not_make_the_scheduler_go_through_the_night_again(
     journal, monkeypatch
 ):
@@ -182,7 +173,6 @@ async def test_a_reboot_does_not_make_the_scheduler_go_through_the_night_again(
         assert asked and not set(asked) & set(night[:-2])
 
 
-@pytest.mark.thorough
 async def test_why_opens_before_its_answer_has_come(backend, journal, monkeypatch):
     async with at_the_app(backend, journal) as operator:
         monkeypatch.setattr(backend, "scores", lambda _vm: asyncio.Event().wait())
@@ -190,7 +180,6 @@ async def test_why_opens_before_its_answer_has_come(backend, journal, monkeypatc
         await operator.until_sees("Reading the history")
 
 
-@pytest.mark.thorough
 async def test_why_tells_of_a_reboot_that_happens_while_it_is_open(journal):
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
@@ -199,7 +188,6 @@ async def test_why_tells_of_a_reboot_that_happens_while_it_is_open(journal):
         await operator.until_sees("web1 was rebooted", step_s=STRIDE_S)
 
 
-@pytest.mark.thorough
 async def test_the_header_keeps_the_countdown_beside_a_filter_and_leads_to_it(journal):
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
@@ -209,7 +197,6 @@ async def test_the_header_keeps_the_countdown_beside_a_filter_and_leads_to_it(jo
         await operator.until(lambda: operator.main.selection.vm == "web1", "there", step_s=0)
 
 
-@pytest.mark.thorough
 async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journal):
     async with small("night", journal) as operator:
         await operator.open("audit")
@@ -219,7 +206,6 @@ async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journa
         assert nodes == ["bravo", "alpha", "charlie", "delta"]
 
 
-@pytest.mark.thorough
 async def test_why_leads_from_a_blocked_vm_to_its_recovery(journal):
     async with small("failed", journal) as operator:
         await operator.until_sees("web1 is blocked")
@@ -229,7 +215,6 @@ async def test_why_leads_from_a_blocked_vm_to_its_recovery(journal):
         await operator.until_sees("Recover web1")
 
 
-@pytest.mark.thorough
 async def test_a_moment_of_the_past_has_events_and_a_timeout_the_time_of_its_end(journal):
     async with small("night", journal) as operator:
         operator.app.post_message(HistoryRequested(at=operator.main.cluster.taken_at - 3 * 3600))
@@ -257,7 +242,6 @@ async def test_an_enter_from_before_the_plan_was_drawn_confirms_nothing(journal)
         await operator.until_sees("⚠ alpha is NOT empty", step_s=STRIDE_S)
 
 
-@pytest.mark.thorough
 async def test_the_list_and_the_filter_find_the_guests_that_were_rebooted(journal):
     async with small("night", journal) as operator:
         await operator.until_sees("REBOOTED")
@@ -271,7 +255,6 @@ async def test_the_list_and_the_filter_find_the_guests_that_were_rebooted(journa
         await operator.until(lambda: set(listing.shown) == rebooted, "found after they were read")
 
 
-@pytest.mark.thorough
 async def test_marks_stay_until_their_move_is_confirmed(journal):
     async with small("calm", journal) as operator:
         operator.board.select("web1")
@@ -309,7 +292,6 @@ async def test_a_move_is_aborted_right_after_it_was_confirmed_and_a_queued_one_r
         assert not any("web2" in each for each in written(operator.backend))
 
 
-@pytest.mark.thorough
 async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(journal):
     async with small("calm", journal) as operator:
         await move(operator, "web1")
@@ -320,7 +302,6 @@ async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(jour
         assert re.search(r"web1 .*migrated.*alpha → bravo", "\n".join(operator.lines()[:y]))
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("key", "aD")
 async def test_a_dialog_that_outlasts_the_migration_says_what_happened(key, journal):
     async with small("stubborn", journal) as operator:
@@ -343,7 +324,6 @@ async def test_quitting_asks_while_a_colleagues_move_is_about_to_reboot_a_guest(
         await operator.until_sees("The migration of web1", step_s=0)
 
 
-@pytest.mark.thorough
 async def test_a_look_at_the_events_leaves_the_marks_of_rebooted_guests(journal):
     async with small("night", journal) as operator:
         await operator.until_sees("REBOOTED")
@@ -357,7 +337,6 @@ async def test_a_look_at_the_events_leaves_the_marks_of_rebooted_guests(journal)
         await operator.until(lambda: not operator.sees("↻ REBOOTED"), "acknowledged")
 
 
-@pytest.mark.thorough
 async def test_an_own_abort_raises_no_alarm_at_any_moment(journal):
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
@@ -383,7 +362,6 @@ async def test_an_evacuation_says_that_a_restart_would_fail_without_libvirt(jour
         await operator.until_sees("a standby is refused: libvirt is down on delta", step_s=0)
 
 
-@pytest.mark.thorough
 async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
     async with small("night", journal) as operator:
         await operator.until_sees("REBOOTED")
@@ -396,7 +374,6 @@ async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
         await operator.until_sees("No later incident")
 
 
-@pytest.mark.thorough
 async def test_bans_that_leave_one_node_are_not_defended_with_a_wrong_reason(journal):
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         operator.board.select("web1")

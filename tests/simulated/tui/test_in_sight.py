@@ -38,7 +38,6 @@ async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(b
         assert operator.board.selected_vm == "web1"
 
 
-@pytest.mark.thorough
 async def test_an_evacuation_ticks_off_its_vms(journal):
     backend = SimulatedBackend(3, 16, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
@@ -52,7 +51,6 @@ async def test_an_evacuation_ticks_off_its_vms(journal):
         await operator.until(lambda: matches(operator, r"✔ \S+ → .*paused"), "ticked", step_s=5)
 
 
-@pytest.mark.thorough
 async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, journal):
     async with at_the_app(backend, journal) as operator:
         colleague_moves(operator, "web1", "bravo")
@@ -67,7 +65,6 @@ async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, jou
         assert operator.sees("8G┤")
 
 
-@pytest.mark.thorough
 async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal):
     async with at_the_app(SimulatedBackend(2, 6, 1, 0, "node-loss"), journal) as operator:
         header = r"quorum  ✖ db-replica is DOWN for \d+ s: anti-colocated with db-primary"
@@ -76,7 +73,6 @@ async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal
         assert not operator.sees("unreachable")
 
 
-@pytest.mark.thorough
 async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("History(")
@@ -86,7 +82,6 @@ async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
         assert not operator.app._notifications
 
 
-@pytest.mark.thorough
 async def test_a_small_cluster_has_open_details_with_address_and_rates(journal):
     async with at_the_app(SimulatedBackend(2, 6, 1, 0, "calm"), journal) as operator:
         operator.board.select("web1")
@@ -96,7 +91,6 @@ async def test_a_small_cluster_has_open_details_with_address_and_rates(journal):
         await operator.until(lambda: not operator.sees("10.0.0.21"), "closed")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("tab", "12")
 async def test_the_filter_finds_a_guest_by_its_address(backend, journal, tab):
     async with at_the_app(backend, journal) as operator:
@@ -105,7 +99,6 @@ async def test_the_filter_finds_a_guest_by_its_address(backend, journal, tab):
         assert not operator.sees("mail")
 
 
-@pytest.mark.thorough
 async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_gives_up(journal):
     backend = SimulatedBackend(3, 3, 1, 0, "reboot-fails")
     for guest in backend.world.state.guests.values():

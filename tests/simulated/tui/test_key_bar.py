@@ -15,7 +15,6 @@ from tui.views.registry import VIEWS
 from widgets.bars.keys import KeyBar
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("size", [(80, 24), (200, 50)])
 async def test_a_click_presses_the_key(
     backend: SimulatedBackend, journal: Journal, size: tuple[int, int]
@@ -46,7 +45,6 @@ async def test_only_what_suits_is_offered(backend: SimulatedBackend, journal: Jo
         assert "Evacuate" not in offered()
 
 
-@pytest.mark.thorough
 async def test_it_teaches_the_drag_the_menu_and_what_a_stopped_vm_needs(journal) -> None:
     async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal, (80, 24)) as operator:
         await operator.until_sees("m Move (or drag)  Enter Details  w Why  L Logs  . Menu  : Find")
@@ -59,7 +57,6 @@ async def test_it_teaches_the_drag_the_menu_and_what_a_stopped_vm_needs(journal)
         await operator.until_sees("Start staging")
 
 
-@pytest.mark.thorough
 async def test_no_name_of_a_tab_or_a_page_is_cut_at_80_columns(journal) -> None:
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal, (80, 24)) as operator:
         await operator.until_sees("History(")

@@ -26,7 +26,6 @@ def where(operator: Operator) -> tuple[str, object, str]:
     return operator.main.switcher.current_name, operator.main.selection, str(operator.app.focused)
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("key", KEYS)
 async def test_what_follows_the_key_of_a_view_goes_to_that_view(
     backend: SimulatedBackend, journal: Journal, key: str
@@ -40,7 +39,6 @@ async def test_what_follows_the_key_of_a_view_goes_to_that_view(
         await operator.until(lambda: where(operator) == one_by_one, f"as one by one: {one_by_one}")
 
 
-@pytest.mark.thorough
 async def test_what_follows_the_key_of_the_filter_is_looked_for(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -65,7 +63,6 @@ async def test_no_dialog_is_confirmed_by_what_was_typed_before_it_could_be_read(
         assert operator.sees("Move cache to charlie")
 
 
-@pytest.mark.thorough
 async def test_what_follows_the_key_that_ends_it_all_is_nothing(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -86,7 +83,6 @@ async def test_what_follows_the_end_of_a_filter_acts_on_what_was_found(backend, 
         assert operator.sees("Why web1")
 
 
-@pytest.mark.thorough
 async def test_what_follows_escape_goes_to_the_screen_below(backend, journal):
     async with at_the_app(backend, journal) as operator:
         await operator.press("w")

@@ -14,7 +14,6 @@ from tui.views.registry import VIEWS
 from widgets.board import Board
 
 
-@pytest.mark.quick_cases("failed")
 @pytest.mark.parametrize("scenario", ["failed", "unfit", "stubborn", "node-loss"])
 async def test_the_sickest_thing_and_its_reason_take_two_keys(
     scenario: str, journal: Journal
@@ -34,7 +33,6 @@ async def test_the_sickest_thing_and_its_reason_take_two_keys(
             assert operator.main.selection.node == worst.node
 
 
-@pytest.mark.thorough
 async def test_any_vm_of_a_large_cluster_takes_its_name_and_one_key(journal: Journal) -> None:
     backend = SimulatedBackend(32, sized(2000, quick=200), 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:
@@ -47,7 +45,6 @@ async def test_any_vm_of_a_large_cluster_takes_its_name_and_one_key(journal: Jou
             await operator.press("escape")
 
 
-@pytest.mark.quick_cases("doctor")
 @pytest.mark.parametrize("view", VIEWS, ids=lambda tab: str(tab.NAME))
 async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
     view: object, journal: Journal
@@ -68,7 +65,6 @@ async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
         assert boots(operator) == before
 
 
-@pytest.mark.thorough
 async def test_a_node_is_emptied_with_a_reboot_by_the_word_and_three_keys(journal: Journal) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:

@@ -30,7 +30,6 @@ def side_by_side(layout: Layout) -> int:
     return layout.bands[0].last
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("size", [(110, 40), (120, 40), (160, 50), (180, 60)])
 async def test_opening_details_moves_no_card_out_of_sight(
     journal: Journal, size: tuple[int, int]
@@ -52,7 +51,6 @@ async def test_opening_details_moves_no_card_out_of_sight(
         assert operator.board.viewport.layout == before
 
 
-@pytest.mark.thorough
 async def test_details_leave_as_many_columns_as_could_be_read(journal: Journal) -> None:
     backend = SimulatedBackend(nodes=4, vms=24, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
@@ -64,7 +62,6 @@ async def test_details_leave_as_many_columns_as_could_be_read(journal: Journal) 
         assert after.layout.columns[0].width == before.layout.columns[0].width
 
 
-@pytest.mark.thorough
 async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -80,7 +77,6 @@ async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
         assert last in cards_seen(operator)
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("view", "2345t")
 async def test_the_board_comes_back_as_it_was(
     backend: SimulatedBackend, journal: Journal, view: str
@@ -96,7 +92,6 @@ async def test_the_board_comes_back_as_it_was(
         assert operator.board.viewport.layout == before
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("size", [(80, 24), (80, 40), (120, 30)])
 async def test_no_card_moves_when_tasks_take_lines(journal, size, monkeypatch) -> None:
     async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal, size) as operator:
@@ -114,7 +109,6 @@ async def test_no_card_moves_when_tasks_take_lines(journal, size, monkeypatch) -
         assert places() == before
 
 
-@pytest.mark.thorough
 async def test_columns_of_unequal_width_show_the_same_facts(journal) -> None:
     async with at_the_app(SimulatedBackend(4, 8, 1, 0, "calm"), journal) as operator:
         for width in range(104, 132, 4):

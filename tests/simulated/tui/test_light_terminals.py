@@ -6,7 +6,6 @@ from support.app_operator import at_the_app
 from tui.themes import choose_theme
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(
     ("colours", "theme"),
     [

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.commands import constraint_commands
@@ -45,7 +43,6 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
     assert readers(backend) == 0
 
 
-@pytest.mark.thorough
 async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -> None:
     backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
@@ -68,7 +65,6 @@ async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -
         assert readers(backend) == 0
 
 
-@pytest.mark.thorough
 async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         corosync_says(backend, "web1 is named here", "and nobody here")
@@ -82,7 +78,6 @@ async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal:
         await operator.until_sees("and nobody here")
 
 
-@pytest.mark.thorough
 async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.open("logs")
@@ -91,7 +86,6 @@ async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) ->
         await operator.until_sees("Result of start operation")
 
 
-@pytest.mark.thorough
 async def test_the_logs_of_a_rebooted_vm_open_at_its_incident(journal: Journal) -> None:
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("REBOOTED")
@@ -113,7 +107,6 @@ async def test_text_of_a_log_is_text_and_repeats_are_folded(
         assert operator.sees("[bold]red[/] ␛[31m ␛]0;x␇")
 
 
-@pytest.mark.thorough
 async def test_the_cursor_stays_on_its_line_while_others_come(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -158,7 +151,6 @@ async def test_filter_source_and_level(backend: SimulatedBackend, journal: Journ
         await operator.until_sees("a detail")
 
 
-@pytest.mark.thorough
 async def test_a_lost_node_leads_to_the_lines_around_its_loss(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -174,7 +166,6 @@ async def test_a_lost_node_leads_to_the_lines_around_its_loss(
         assert operator.sees("around ")
 
 
-@pytest.mark.thorough
 async def test_the_past_has_logs_too(journal: Journal) -> None:
     backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:

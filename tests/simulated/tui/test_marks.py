@@ -19,7 +19,6 @@ def test_filters_take_alternatives_and_negation(text, shown):
     assert [vm for vm in ("web1", "web2", "db", "vpn") if matches(vm, terms)] == shown.split()
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("view", "12")
 async def test_all_that_a_filter_shows_is_stopped_with_one_word(backend, journal, view):
     async with at_the_app(backend, journal, (80, 24)) as operator:
@@ -33,7 +32,6 @@ async def test_all_that_a_filter_shows_is_stopped_with_one_word(backend, journal
         assert off == {"web1", "web2", "vpn"} and not operator.board.marked
 
 
-@pytest.mark.thorough
 async def test_marks_on_running_and_stopped_vms_offer_both_ways(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     async with at_the_app(backend, journal, (80, 24)) as operator:

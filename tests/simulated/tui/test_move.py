@@ -36,7 +36,6 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
         await operator.until_sees("web1 is on bravo: ")
 
 
-@pytest.mark.thorough
 async def test_a_new_epoch_alone_needs_no_second_confirmation(backend, journal):
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
@@ -63,7 +62,6 @@ async def test_a_vm_moved_with_the_keyboard_arrives(
         await operator.until(lambda: arrived(operator, "web1", "charlie"), "arrived")
 
 
-@pytest.mark.thorough
 async def test_a_second_drop_waits_until_the_first_has_arrived(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -86,7 +84,6 @@ async def test_a_second_drop_waits_until_the_first_has_arrived(
         assert at_once == 1
 
 
-@pytest.mark.thorough
 async def test_a_large_cluster_is_asked_for_its_verdicts_a_few_nodes_at_a_time(
     journal: Journal,
 ) -> None:
@@ -155,7 +152,6 @@ async def test_marked_vms_move_together_also_if_a_filter_hides_some(
         assert not operator.board.marked
 
 
-@pytest.mark.thorough
 async def test_what_is_picked_up_in_the_list_is_in_hand_on_the_board(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -190,7 +186,6 @@ async def test_a_reboot_is_never_confirmed_by_enter_alone(
         assert not operator.controller.runner.under_way
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("word", ["legacy-erp", "REBOOT"])
 async def test_a_reboot_is_carried_out_when_the_word_is_typed(
     backend: SimulatedBackend, journal: Journal, word: str
@@ -216,7 +211,6 @@ async def test_a_refused_move_says_why_and_can_only_be_closed(
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_a_refusal_names_the_vm_that_has_to_stay_apart(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -269,7 +263,6 @@ async def test_a_failed_move_says_how_the_vm_stands(
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
 
-@pytest.mark.thorough
 async def test_leftover_constraints_are_removed_when_confirmed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -333,7 +326,6 @@ class Slowly(SimulatedBackend):
         return await never
 
 
-@pytest.mark.thorough
 async def test_the_columns_in_sight_have_their_verdicts_before_the_others(
     journal: Journal,
 ) -> None:
@@ -376,7 +368,6 @@ class Endless(Slowly):
             raise
 
 
-@pytest.mark.thorough
 async def test_the_node_under_the_pointer_comes_first_and_the_rest_ends_with_the_drag(
     journal: Journal,
 ) -> None:
@@ -398,7 +389,6 @@ async def test_the_node_under_the_pointer_comes_first_and_the_rest_ends_with_the
         await operator.until(lambda: backend.given_up, "nothing more is asked")
 
 
-@pytest.mark.thorough
 async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -414,7 +404,6 @@ async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_a_move_shows_neither_its_constraint_as_a_leftover_nor_a_notice_over_the_cards(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -48,7 +48,6 @@ async def test_a_lost_node_is_one_notice_and_only_out_of_sight(
         assert [event.node for event in told] == ["charlie", "delta"]
 
 
-@pytest.mark.thorough
 async def test_the_tab_shows_how_far_the_moves_are(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -63,7 +62,6 @@ async def test_the_tab_shows_how_far_the_moves_are(
         assert percents == sorted(percents) and percents[-1] > 50
 
 
-@pytest.mark.thorough
 def test_the_progress_counts_the_queue() -> None:
     states = {"a": ItemState.DONE, "b": ItemState.RUNNING, "c": ItemState.QUEUED}
     queue = QueueState(

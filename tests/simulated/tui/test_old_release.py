@@ -27,7 +27,6 @@ async def says_which_release_it_takes(operator: Operator) -> None:
     await operator.until(said, "said which release is there, and which it takes")
 
 
-@pytest.mark.thorough
 async def test_a_colleagues_migration_shows_its_progress(
     old: SimulatedBackend, journal: Journal
 ) -> None:
@@ -38,7 +37,6 @@ async def test_a_colleagues_migration_shows_its_progress(
         await operator.until_sees("%")
 
 
-@pytest.mark.thorough
 async def test_a_vm_that_is_picked_up_says_why_no_node_takes_it(
     old: SimulatedBackend, journal: Journal
 ) -> None:

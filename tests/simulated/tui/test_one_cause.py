@@ -59,7 +59,6 @@ async def read_board(scenario, journal):
         return lead, health.worst.vm or health.worst.node or "web1", list(filter(None, why))
 
 
-@pytest.mark.quick_cases("node-loss")
 @pytest.mark.parametrize("scenario", LEADS)
 def test_all_lead_with_the_same_line_and_offer_each_step_once(scenario, vmferry, journal):
     lead, subject, dialog = run_virtually(read_board(scenario, journal))
@@ -83,7 +82,6 @@ def test_all_lead_with_the_same_line_and_offer_each_step_once(scenario, vmferry,
     assert ("a" in keys) == (scenario in ("stubborn", "failed", "arrival-fails"))
 
 
-@pytest.mark.quick_cases("calm")
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS.keys() - {*LEADS, "pacemaker-silent"}))
 def test_status_reports_no_problem_if_check_is_ok(scenario, vmferry):
     assert vmferry("check", "--quick", on=unfold(scenario)).code == 0
@@ -126,7 +124,6 @@ async def test_why_leads_with_a_pacemaker_that_has_fallen_silent(journal):
         await operator.until_sees("systemctl status pacemaker corosync", step_s=0)
 
 
-@pytest.mark.thorough
 async def test_incidents_since_yesterday_have_their_date(journal):
     morning = time.mktime((2026, 3, 10, 6, 1, 0, 0, 0, -1))
     backend = SimulatedBackend(4, 8, 1, 0, "night", clock=lambda: morning)

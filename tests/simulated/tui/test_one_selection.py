@@ -86,7 +86,6 @@ async def back_to_rest(operator: Operator) -> None:
     operator.main.query_one("MessageLine").answer = None
 
 
-@pytest.mark.quick_cases("board", "nodes")
 @pytest.mark.parametrize("view", [tab.NAME for tab in VIEWS if tab.NAME not in EMPTY])
 async def test_a_key_acts_on_what_is_highlighted_and_on_nothing_else(
     backend: SimulatedBackend, journal: Journal, view: str
@@ -107,7 +106,6 @@ async def test_a_key_acts_on_what_is_highlighted_and_on_nothing_else(
             await back_to_rest(operator)
 
 
-@pytest.mark.quick_cases("queue")
 @pytest.mark.parametrize("view", EMPTY)
 async def test_where_nothing_is_highlighted_no_key_does_anything(
     backend: SimulatedBackend, journal: Journal, view: str
@@ -147,7 +145,6 @@ async def test_the_palette_acts_on_what_is_highlighted(
             await back_to_rest(operator)
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("about", [Scope.VM, Scope.NODE], ids=lambda each: each.value)
 @pytest.mark.parametrize("view", ["board", "list"])
 async def test_the_details_are_of_what_is_highlighted(
@@ -161,7 +158,6 @@ async def test_the_details_are_of_what_is_highlighted(
         await operator.until(lambda: details.content.plain.startswith(name), "its details")
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("about", [Scope.VM, Scope.NODE], ids=lambda each: each.value)
 @pytest.mark.parametrize("view", ["board", "list"])
 async def test_the_menu_is_about_what_is_highlighted(
@@ -177,7 +173,6 @@ async def test_the_menu_is_about_what_is_highlighted(
         await operator.until_sees(f"Why {name}")
 
 
-@pytest.mark.thorough
 async def test_evacuate_empties_the_node_that_is_highlighted_in_a_table(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -200,7 +195,6 @@ async def test_marks_are_counted_and_win_over_the_cursor(
         assert operator.board.dragging == ("web1",)
 
 
-@pytest.mark.thorough
 async def test_the_list_marks_and_picks_up_as_the_board_does(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -239,7 +233,6 @@ async def test_a_right_click_opens_the_menu_of_what_is_pointed_at(
             assert len(operator.app.screen_stack) == 1, "and it opens nothing else"
 
 
-@pytest.mark.quick_cases("list")
 @pytest.mark.parametrize("view", [tab.NAME for tab in VIEWS if tab.NAME != "board"])
 async def test_looking_at_another_view_leaves_the_cursor_of_the_board(
     backend: SimulatedBackend, journal: Journal, view: str

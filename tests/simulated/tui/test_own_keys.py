@@ -19,7 +19,6 @@ def restore_defaults():
     use_keys({})
 
 
-@pytest.mark.thorough
 async def test_footer_help_and_menu_show_the_key_that_works(backend, journal):
     async with at_the_app(backend, journal, keys={"console": "F5", "menu": ","}) as operator:
         operator.board.select("web1")

@@ -17,7 +17,6 @@ async def look_for(operator: Operator, text: str) -> None:
     await operator.pilot.pause()
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("typed", ["end", "ecat", "ode"])
 async def test_scattered_letters_lead_to_no_evacuation(
     backend: SimulatedBackend, journal: Journal, typed: str
@@ -31,7 +30,6 @@ async def test_scattered_letters_lead_to_no_evacuation(
         assert not operator.sees("scheduler what would happen")
 
 
-@pytest.mark.thorough
 async def test_a_mass_act_is_found_by_its_words(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -40,7 +38,6 @@ async def test_a_mass_act_is_found_by_its_words(
         await operator.until_sees("Evacuate: charlie")
 
 
-@pytest.mark.quick_cases("drain")
 @pytest.mark.parametrize(
     ("typed", "found"),
     [
@@ -62,7 +59,6 @@ async def test_the_words_of_other_tools_find_the_act(
         await operator.until_sees(found)
 
 
-@pytest.mark.thorough
 async def test_a_description_is_searched_word_by_word(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -73,7 +69,6 @@ async def test_a_description_is_searched_word_by_word(
         await operator.until(lambda: operator.board.marked == {"web1"}, "marked")
 
 
-@pytest.mark.quick_cases("stop")
 @pytest.mark.parametrize(
     ("typed", "title"),
     [("stop web2", "Shut web2 down"), ("start staging", "Start staging"), ("why web2", "Why web2"),
@@ -97,7 +92,6 @@ async def choose_first(operator: Operator, typed: str) -> None:
     await operator.press("enter")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("name", ["web1", "bravo"])
 async def test_a_bare_name_goes_there(backend, journal, name) -> None:
     async with at_the_app(backend, journal) as operator:
@@ -115,7 +109,6 @@ async def test_start_finds_nothing_that_stops_a_running_guest(backend, journal) 
         await operator.until_sees("No matches")
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("verb", "found"), [("", "Go to VM web2"), ("stop ", "Shut down: web2")])
 async def test_an_address_stands_for_its_vm(
     backend: SimulatedBackend, journal: Journal, verb: str, found: str
@@ -126,7 +119,6 @@ async def test_an_address_stands_for_its_vm(
         await operator.until_sees(found)
 
 
-@pytest.mark.thorough
 async def test_a_domain_is_found_a_node_is_rebooted_and_q_quits(journal, monkeypatch) -> None:
     async with at_the_app(SimulatedBackend(4, 24, 1, 0, "by-hand"), journal) as operator:
         quits = []
@@ -139,7 +131,6 @@ async def test_a_domain_is_found_a_node_is_rebooted_and_q_quits(journal, monkeyp
         await operator.until_sees("[ ] 1   bravo")
 
 
-@pytest.mark.quick_cases("move")
 @pytest.mark.parametrize(
     ("typed", "found", "then"),
     [
@@ -157,7 +148,6 @@ async def test_a_command_takes_a_list_of_vms(journal, typed, found, then):
         await operator.until_sees(then)
 
 
-@pytest.mark.thorough
 async def test_a_running_cluster_is_not_offered_a_start(backend, journal):
     async with at_the_app(backend, journal) as operator:
         await look_for(operator, "the cluster")

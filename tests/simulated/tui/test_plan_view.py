@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.errors import WorkflowFailed
 from backends.model.overview import Fate, Memory, NodeRow, Overview, Row
@@ -75,7 +73,6 @@ async def test_ctrl_f_fixes_and_replans_while_a_word_is_asked_for(backend, journ
         assert boots(operator) == before
 
 
-@pytest.mark.thorough
 async def test_a_single_move_offers_the_fix_and_shows_its_failure(backend, journal, monkeypatch):
     async def fail(*_):
         raise WorkflowFailed("the CIB is locked")
@@ -110,7 +107,6 @@ async def test_the_mouse_leaves_one_vm_out_and_sends_another_elsewhere(backend, 
         assert (vm_of(operator, "legacy-erp").node, boots(operator)) == ("alpha", before)
 
 
-@pytest.mark.thorough
 async def test_keys_leave_a_vm_out_of_an_evacuation_and_include_it_again(backend, journal):
     async with at_the_app(backend, journal, SMALL) as operator:
         await evacuate_node_of(operator, "legacy-erp")
@@ -122,7 +118,6 @@ async def test_keys_leave_a_vm_out_of_an_evacuation_and_include_it_again(backend
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_a_rolling_reboot_shows_peaks_and_its_rows_can_be_edited(backend, journal):
     async with at_the_app(backend, journal, SMALL) as operator:
         node = vm_of(operator, "legacy-erp").node

@@ -69,7 +69,6 @@ def colour_on_colour(operator: Operator) -> set[str]:
     return found
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("scenario", ["unfit", "node-loss"])
 async def test_in_sixteen_colours_no_colour_is_written_on_another(
     scenario: str, journal: Journal

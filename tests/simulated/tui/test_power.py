@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.scenarios import add_newcomer
 from backends.journal.store import Journal
@@ -75,7 +73,6 @@ async def test_failed_shutdown_says_to_keep_the_storage_on_and_can_be_repeated(j
         await operator.until_sees("vmferry powers off", step_s=1)
 
 
-@pytest.mark.thorough
 async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_confirmed(journal):
     backend = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
     world = backend.world
@@ -111,7 +108,6 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
     assert not find_interrupted(backend, journal).left_alone
 
 
-@pytest.mark.thorough
 def test_long_error_keeps_its_cause_and_its_advice():
     error = WorkflowFailed("wiki still runs; " * 80, fix="stop it")
     lines = fold_notice(error_content(error).plain + "\nweb1 is stopped" * 20, 56, 11)
@@ -120,7 +116,6 @@ def test_long_error_keeps_its_cause_and_its_advice():
     assert "What to do  stop it" in lines
 
 
-@pytest.mark.thorough
 async def test_nodes_of_the_demo_come_back_on():
     backend = SimulatedBackend(3, 0, 1, speed=0, scenario="calm")
     backend.restores_power = True

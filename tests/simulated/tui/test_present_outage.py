@@ -2,8 +2,6 @@
 
 from unittest.mock import AsyncMock
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from simulated.cli.test_present_outage import starting
 from support.app_operator import Operator, at_the_app
@@ -48,7 +46,6 @@ async def test_a_coming_reboot_has_no_green_failover_and_no_abort_that_is_refuse
         assert not operator.sees("a Abort")
 
 
-@pytest.mark.thorough
 async def test_board_quotes_the_error_of_the_fence_agent(journal, monkeypatch):
     said = "Unable to establish IPMI session"
     monkeypatch.setattr("backends.logs.failures.explain_fencing", AsyncMock(return_value=said))
@@ -57,7 +54,6 @@ async def test_board_quotes_the_error_of_the_fence_agent(journal, monkeypatch):
         await operator.until_sees(f"FAILED ({said})", step_s=2)
 
 
-@pytest.mark.thorough
 async def test_board_names_the_lease_that_a_start_waits_for(journal):
     async with at_the_app(starting(100, " ADD"), journal, size=(200, 24)) as operator:
         await operator.until_sees("waits for a sanlock lease", step_s=0)

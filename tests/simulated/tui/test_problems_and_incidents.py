@@ -14,7 +14,6 @@ def troubled(scenario: str) -> SimulatedBackend:
     return SimulatedBackend(nodes=4, vms=16, seed=1, speed=0, scenario=scenario)
 
 
-@pytest.mark.thorough
 async def test_what_the_doctor_calls_wrong_stands_beside_the_quorum(journal: Journal) -> None:
     async with at_the_app(troubled("unfit"), journal) as operator:
         await operator.until_sees("quorum  ✖")
@@ -47,7 +46,6 @@ async def test_a_rebooted_guest_is_loud_until_it_is_seen(journal: Journal) -> No
         await operator.until(lambda: not operator.sees("↻ REBOOTED"), "seen")
 
 
-@pytest.mark.thorough
 async def test_where_nothing_is_wrong_the_key_says_so(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -57,7 +55,6 @@ async def test_where_nothing_is_wrong_the_key_says_so(
         await operator.until_sees("Nothing is wrong.")
 
 
-@pytest.mark.thorough
 async def test_a_node_that_was_lost_and_is_back_is_an_event_and_no_problem(
     journal: Journal,
 ) -> None:
@@ -83,7 +80,6 @@ async def test_a_tab_is_clicked_and_leads_to_its_view(
         await operator.until_sees("Fencing")
 
 
-@pytest.mark.thorough
 async def test_a_filter_is_the_views_own_and_esc_undoes_it(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -99,7 +95,6 @@ async def test_a_filter_is_the_views_own_and_esc_undoes_it(
         await operator.until_sees("legacy-erp")
 
 
-@pytest.mark.thorough
 async def test_details_are_scrolled_while_the_board_keeps_its_keys(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -109,7 +104,6 @@ async def test_details_are_scrolled_while_the_board_keeps_its_keys(
         assert operator.app.focused is operator.board
 
 
-@pytest.mark.thorough
 async def test_escape_leads_from_a_checklist_to_where_it_was_asked_for(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -127,7 +121,6 @@ async def test_escape_leads_from_a_checklist_to_where_it_was_asked_for(
         assert operator.main.switcher.current_name == "doctor", "nobody came from anywhere"
 
 
-@pytest.mark.thorough
 async def test_a_filter_brings_what_it_finds_into_sight(journal: Journal) -> None:
     backend = SimulatedBackend(nodes=16, vms=300, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
@@ -144,7 +137,6 @@ async def test_a_filter_brings_what_it_finds_into_sight(journal: Journal) -> Non
             assert operator.sees(f"▌● {operator.main.selection.vm}"), "what a key acts on is seen"
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("view", "1234")
 async def test_a_filter_that_finds_nothing_says_so(
     backend: SimulatedBackend, journal: Journal, view: str
@@ -158,7 +150,6 @@ async def test_a_filter_that_finds_nothing_says_so(
         await operator.until(lambda: not operator.sees("nosuch"), "all is shown")
 
 
-@pytest.mark.thorough
 async def test_only_what_is_unhealthy_says_so_where_nothing_is(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -77,7 +77,6 @@ async def test_vms_dropped_together_become_a_queue_that_can_be_changed(
         assert not left_behind(operator)
 
 
-@pytest.mark.thorough
 async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_operator_wants(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -115,7 +114,6 @@ async def test_quitting_calls_off_the_moves_that_wait_for_a_slot(
     assert not any(guest.maintenance for guest in state.guests.values())
 
 
-@pytest.mark.thorough
 async def test_an_evacuation_can_protect_the_guests_in_the_same_confirmation(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -153,7 +151,6 @@ async def test_a_failure_stops_the_queue_and_says_so(
         assert vm_of(operator, "web1").node == "alpha"
 
 
-@pytest.mark.thorough
 async def test_an_abort_of_one_move_does_not_stop_the_others(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -177,7 +174,6 @@ async def test_an_abort_of_one_move_does_not_stop_the_others(
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
 
-@pytest.mark.thorough
 async def test_a_marked_vm_that_is_on_the_target_does_not_hold_up_the_others(backend, journal):
     async with at_the_app(backend, journal) as operator:
         assert vm_of(operator, "web2").node == "bravo"
@@ -187,7 +183,6 @@ async def test_a_marked_vm_that_is_on_the_target_does_not_hold_up_the_others(bac
         assert not operator.sees("1 marked")
 
 
-@pytest.mark.thorough
 async def test_a_queue_that_is_stopped_begins_no_more(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -285,7 +280,6 @@ def has_arrived(backend: SimulatedBackend) -> bool:
     return any(vm.constraints and not cluster.migration(vm.id) for vm in cluster.vms)
 
 
-@pytest.mark.thorough
 async def test_without_the_word_the_others_move_and_that_is_a_good_end(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -311,7 +305,6 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.until_sees(f"Move VMs back to {home}")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("is_watching", [True, False])
 async def test_vms_are_offered_the_way_home_after_a_failover(
     backend: SimulatedBackend, journal: Journal, is_watching: bool
@@ -333,7 +326,6 @@ async def test_vms_are_offered_the_way_home_after_a_failover(
         await operator.until_sees("3 VMs move live")
 
 
-@pytest.mark.thorough
 async def test_take_back_says_why_it_cannot_and_evacuate_why_it_waits(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -349,7 +341,6 @@ async def test_take_back_says_why_it_cannot_and_evacuate_why_it_waits(
         await operator.until_sees("Move the others")
 
 
-@pytest.mark.thorough
 async def test_the_best_target_is_marked_while_carrying(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -374,7 +365,6 @@ async def test_balance_previews_each_move_and_carries_out_none_without_confirmat
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_clearing_shows_what_would_move_then(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -407,7 +397,6 @@ async def test_the_word_is_taken_wherever_the_focus_is_and_the_commands_are_thos
         assert not writes(operator)
 
 
-@pytest.mark.thorough
 async def test_vms_can_move_back_after_the_standby_of_a_colleague(backend, journal):
     async with at_the_app(backend, journal) as operator:
         operator.step_s = STRIDE_S

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
@@ -31,7 +29,6 @@ async def test_enter_goes_to_a_vm_and_tells_all_of_another_resource(
         assert operator.main.selection.vm == "mail"
 
 
-@pytest.mark.thorough
 async def test_maintenance_of_a_clone_has_the_same_plan_as_that_of_a_vm(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -45,7 +42,6 @@ async def test_maintenance_of_a_clone_has_the_same_plan_as_that_of_a_vm(
         assert clone is not None and clone.maintenance
 
 
-@pytest.mark.thorough
 async def test_a_changed_option_says_its_default_and_its_meaning(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -55,7 +51,6 @@ async def test_a_changed_option_says_its_default_and_its_meaning(
         assert operator.sees("How many VMs migrate")
 
 
-@pytest.mark.thorough
 async def test_the_view_asks_no_node_for_anything(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

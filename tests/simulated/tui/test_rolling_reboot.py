@@ -35,7 +35,6 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
         yield backend
 
 
-@pytest.mark.thorough
 async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -124,7 +123,6 @@ async def begin_with_shutdown(operator: Operator) -> None:
     await confirm(operator)
 
 
-@pytest.mark.thorough
 async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: Journal) -> None:
     backend = small_cluster()
     hosts = backend.world.state.hosts
@@ -151,7 +149,6 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
         assert hosts["bravo"].boots == 2
 
 
-@pytest.mark.thorough
 async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_starts_it(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -176,7 +173,6 @@ async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_star
         await operator.until(lambda: backend.world.guest("mail").host is not None, "mail runs")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize(("choice", "fate"), [("shut_down", "stops"), ("restarted", "restarts")])
 async def test_continuing_asks_again_for_the_downtime_of_a_later_turn(journal, choice, fate):
     async with living(small_cluster()) as backend:
@@ -190,7 +186,6 @@ async def test_continuing_asks_again_for_the_downtime_of_a_later_turn(journal, c
     assert proposal_dialog(rest, print).enter is None
 
 
-@pytest.mark.thorough
 async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
     backend = SimulatedBackend(8, 24, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
@@ -204,7 +199,6 @@ async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
         assert not operator.app.screen.query_one("VerticalScroll").max_scroll_y
 
 
-@pytest.mark.thorough
 async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
     backend = small_cluster()
     charlie = backend.world.state.hosts["charlie"]

@@ -57,7 +57,6 @@ async def test_a_failed_connection_says_what_where_and_what_to_do_and_can_be_ret
         await operator.until_sees("web1")
 
 
-@pytest.mark.thorough
 async def test_a_failed_connection_can_be_quit(journal: Journal) -> None:
     backend = Unwilling(3, 12, 1, 0, "calm")
     async with at_the_app(backend, journal, connected=False) as operator:
@@ -90,7 +89,6 @@ async def test_the_theme_of_the_configuration_is_used_and_a_wrong_one_told(
         VmferryApp(backend, journal, theme="mauve")
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("key", "text"),
     [
@@ -111,7 +109,6 @@ async def test_every_view_opens(
         await operator.until_sees(text)
 
 
-@pytest.mark.thorough
 async def test_the_timeline_tells_what_happened_while_another_view_was_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -123,7 +120,6 @@ async def test_the_timeline_tells_what_happened_while_another_view_was_open(
         await operator.until_sees("constraint cli-prefer-web1 was set (by root")
 
 
-@pytest.mark.thorough
 async def test_a_vm_chosen_in_the_table_is_selected_on_the_board(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -213,7 +209,6 @@ async def test_what_is_stale_is_said_with_its_reason(
         await operator.until_sees("libvirt on alpha reports that its guest is running")
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("key", ["colon", "ctrl+p"])
 async def test_the_palette_goes_to_a_vm(
     backend: SimulatedBackend, journal: Journal, key: str
@@ -226,7 +221,6 @@ async def test_the_palette_goes_to_a_vm(
         await operator.until(lambda: operator.board.selected_vm == "gitlab", "selected")
 
 
-@pytest.mark.quick_cases("vmferry-dark")
 @pytest.mark.parametrize("theme", ["vmferry-dark", "vmferry-light", "ansi-dark", "ansi-light"])
 async def test_every_theme_draws_every_view(
     backend: SimulatedBackend, journal: Journal, theme: str
@@ -267,7 +261,6 @@ async def look_harmless(operator: Operator) -> None:
         assert line.isprintable(), repr(line)
 
 
-@pytest.mark.thorough
 async def test_strange_names_can_be_moved(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 0, "names")
     async with at_the_app(backend, journal) as operator:
@@ -301,7 +294,6 @@ async def test_a_terminal_too_small_is_told_so_and_comes_back(
         assert operator.app.focused is operator.board
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize("size", [(60, 16), (80, 24), (132, 43), (250, 70)])
 async def test_the_board_the_plan_and_the_footer_fit(
     backend: SimulatedBackend, journal: Journal, size: tuple[int, int]
@@ -326,7 +318,6 @@ async def test_a_bug_in_a_worker_is_told_and_ends_nothing(journal: Journal) -> N
         assert operator.app.is_running
 
 
-@pytest.mark.thorough
 async def test_the_ends_of_the_list_of_commands_are_its_first_and_its_newest(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -351,7 +342,6 @@ async def test_a_row_is_copied_and_said_to_be(backend: SimulatedBackend, journal
         assert operator.app.clipboard.startswith("alpha")
 
 
-@pytest.mark.thorough
 async def test_j_and_k_move_the_cursor_of_a_table(backend, journal) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.open("doctor")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from support.app_operator import at_the_app
 
 
@@ -16,7 +14,6 @@ async def test_its_vms_are_listed_as_unhealthy(backend, journal):
         assert operator.sees("build-7") and not operator.sees("web1")
 
 
-@pytest.mark.thorough
 async def test_what_the_doctor_saw_meanwhile_is_no_second_problem_and_ends_with_it(
     backend, journal
 ):

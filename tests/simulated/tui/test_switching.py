@@ -41,7 +41,6 @@ async def test_the_board_ends_for_the_chosen_cluster(backend, journal, config):
     assert switch.wanted.cluster == "staging"
 
 
-@pytest.mark.thorough
 async def test_the_board_stays_if_the_other_cluster_is_configured_wrongly(backend, journal, config):
     async with at_the_app(backend, journal) as operator:
         switch = await choose(operator, config, "broken")
@@ -81,7 +80,6 @@ def test_only_the_option_read_only_carries_over(config, monkeypatch, read_only):
     assert second.other_clusters == ("prod", "broken")
 
 
-@pytest.mark.thorough
 async def test_one_of_several_clusters_goes_by_its_configured_name(backend, journal):
     app = VmferryApp(backend, journal, title="staging")
     app.is_one_of_several = True

@@ -32,7 +32,6 @@ async def touring(journal, size, stop_at, rest_s=0.01):
         yield Operator(app, pilot, app.backend)
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("size", [(80, 24), (132, 36)])
 async def test_it_moves_refuses_a_reboot_evacuates_and_ends_well(journal, size):
     async with touring(journal, size, lambda app: False) as operator:
@@ -47,7 +46,6 @@ async def test_it_moves_refuses_a_reboot_evacuates_and_ends_well(journal, size):
         assert operator.controller.health_monitor.assessment.health.worst is None
 
 
-@pytest.mark.thorough
 async def test_it_reaches_the_plan_even_if_it_is_faster_than_the_screen(journal):
     def shows_plan(app):
         return bool(app.screen.query("#confirm:focus"))

@@ -49,7 +49,6 @@ async def test_without_a_display_the_command_has_the_login_and_names_what_it_lac
         assert shlex.split(operator.app.clipboard) == words
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize(
     ("graphics", "message"),
     [

@@ -8,7 +8,6 @@ from backends.clusters.simulated import SimulatedBackend
 from support.app_operator import at_the_app
 
 
-@pytest.mark.quick_cases(every=2)
 @pytest.mark.parametrize("tab", "12")
 async def test_filters_find_whole_tags_and_parts_of_descriptions(journal, tab):
     backend = SimulatedBackend(2, 6, 1, 0, "calm")
@@ -25,7 +24,6 @@ async def test_filters_find_whole_tags_and_parts_of_descriptions(journal, tab):
             await operator.press("ctrl+a", "escape")
 
 
-@pytest.mark.thorough
 async def test_the_line_of_the_filter_moves_no_node(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(80, 21)) as operator:
@@ -34,7 +32,6 @@ async def test_the_line_of_the_filter_moves_no_node(journal):
         assert operator.board.viewport.layout.columns == before
 
 
-@pytest.mark.thorough
 async def test_the_list_asks_only_for_the_addresses_in_sight(journal):
     backend = SimulatedBackend(2, 30, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(140, 24)) as operator:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
 from support.app_operator import STRIDE_S, at_the_app
 from support.app_scene import confirm, tell
@@ -41,7 +39,6 @@ async def test_the_menu_acts_on_the_node_that_it_names(backend, journal):
         assert operator.sees("─ Evacuate alpha")
 
 
-@pytest.mark.thorough
 async def test_a_filter_does_not_hide_the_problem_that_is_gone_to(journal):
     async with at_the_app(SimulatedBackend(3, 12, 1, 0, "failed"), journal) as operator:
         await operator.until_sees("web1 is blocked")
@@ -49,7 +46,6 @@ async def test_a_filter_does_not_hide_the_problem_that_is_gone_to(journal):
         assert operator.main.selection.vm == "web1"
 
 
-@pytest.mark.thorough
 async def test_an_event_of_the_past_brings_its_vm_into_sight(journal):
     backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
@@ -91,7 +87,6 @@ async def test_a_whole_name_selects_that_vm_and_not_a_longer_one(journal):
             assert operator.main.selection.vm == "cache"
 
 
-@pytest.mark.thorough
 async def test_the_arrow_keys_choose_from_a_list_in_a_dialog(backend, journal):
     async def make(variant):
         return Confirmation((plain(f"variant {variant}"),), option="other", lists_variants=True)
@@ -111,7 +106,6 @@ async def test_abort_finds_the_only_vm_whose_migration_failed(journal):
         await operator.until_sees("Recover web1")
 
 
-@pytest.mark.thorough
 async def test_the_footer_suggests_no_evacuation_of_a_dead_node(backend, journal):
     async with at_the_app(backend, journal) as operator:
         operator.board.select(None, "charlie")

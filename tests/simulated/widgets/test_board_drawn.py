@@ -224,7 +224,6 @@ async def test_d_switches_between_one_line_and_two() -> None:
         assert hands.board.viewport.layout.pitch == 2
 
 
-@pytest.mark.quick_cases(every=3)
 @pytest.mark.parametrize("size", [(80, 24), (120, 40), (250, 70), (30, 10), (10, 3)])
 @pytest.mark.parametrize(
     "cluster", [Cluster(), make_cluster(2, 0), eventful(), make_cluster(32, 2000)]

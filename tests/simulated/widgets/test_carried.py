@@ -74,7 +74,6 @@ async def test_a_card_that_snaps_into_the_slot_looks_as_with_the_keys() -> None:
         assert hands.lines()[:-1] == by_key
 
 
-@pytest.mark.quick_cases(every=5)
 @pytest.mark.parametrize("size", [(60, 16), (80, 20), (200, 50)])
 @pytest.mark.parametrize("shape", [(3, 9), (3, 90), (8, 24), (32, 500)])
 async def test_the_slot_is_in_sight_on_any_board(shape, size) -> None:

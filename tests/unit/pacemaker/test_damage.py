@@ -163,7 +163,6 @@ LARGE = [
 ]
 
 
-@pytest.mark.quick_cases(every=4)
 @pytest.mark.parametrize(("kind", "data", "element"), LARGE, ids=["cib", "status"])
 @pytest.mark.parametrize("damage", ["whole", "cut", "twice", "broken", "latin-1"])
 def test_no_answer_takes_twenty_times_its_size(
