@@ -73,7 +73,6 @@ STATES = {
     "failback charlie": ("evacuate charlie", "unstandby charlie"),
     "confirm-fencing charlie --powered-off --allow-reboot": (lose_node,),
     "balance": (crowd_alpha,),
-    "rolling-reboot --continue": (PAUSED,),
     "rolling-reboot --end": (PAUSED,),
     "shutdown-cluster --allow-reboot": (),
     "start-cluster": ("shutdown-cluster --allow-reboot",),
@@ -158,6 +157,19 @@ def test_a_command_can_be_repeated_after_an_interruption(vmferry, line, sent):
     if line.startswith("fence-test"):
         site.world.advance(300)  # A node that is still booting cannot be tested.
     assert site.succeed(line)["event"] == "done"
+
+
+def test_a_loop_over_the_pauses_of_a_rolling_reboot_ends(vmferry):
+    site = Site(vmferry, ["rolling-reboot charlie --pause each"])
+    assert [site.type("rolling-reboot --continue").code for _ in range(3)] == [0, 0, 4]
+    assert not site.writer.sent
+
+
+@pytest.mark.parametrize("sent", sized([1, 2, 3], quick=[1]))
+def test_a_rolling_reboot_can_be_continued_again_after_an_interruption(vmferry, sent):
+    site = Site(vmferry, [PAUSED])
+    assert site.type("rolling-reboot --continue", interrupted_after=sent).code != 0
+    assert site.succeed("rolling-reboot --continue")["finished"]
 
 
 def test_a_ban_that_expires_does_not_count_as_a_permanent_one(vmferry):

@@ -341,9 +341,10 @@ def _report_if_over(cli: Invocation) -> bool:
 
 
 async def _continue(cli: Invocation, *, update: str | None, skip_update: bool) -> None:
-    """With --yes, problems that are new since the plan are not accepted: they end it again."""
-    if _report_if_over(cli):
-        return
+    """With --yes, problems that are new since the plan are not accepted: they end it again.
+
+    With nothing left to continue, it is refused: a script's loop over the pauses ends by that.
+    """
     with lock_reboot(cli.context):
         await cli.prepare()
     proposal = await propose_rest(
