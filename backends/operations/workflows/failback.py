@@ -28,7 +28,7 @@ class NothingReturns(Refused):
 
 async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
     """Propose to move a node's former VMs back. If none can return, raises `NothingReturns`, or a
-    plain `Refused` if a fault is the cause or some former VMs may be unknown."""
+    plain `Refused` if a fault is the cause or only some of the VMs that have left are known."""
     if not former.away:
         former.require_complete()
         raise NothingReturns(former.describe_none_away())

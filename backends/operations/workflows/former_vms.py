@@ -34,12 +34,15 @@ class FormerVMs(Struct, frozen=True):
 
     def describe_none_away(self) -> str:
         """Say that there is no VM to move back, and name those that are down."""
+        if self.doubt:
+            return f"{self.describe_doubt()}. No VM is known to have left it"
         down = f" (not running: {some_of(self.down)})" if self.down else ""
         return f"no VM that belongs on {self.node} runs on another node{down}"
 
     def require_complete(self) -> None:
-        """Raise `Refused` if the list of the node's former VMs may be incomplete."""
-        if self.doubt:
+        """Raise `Refused` if VMs have left the node, and the list of them may be incomplete.
+        Doubt alone is no reason: Pacemaker overwrites its old records on every cluster."""
+        if self.doubt and (self.away or self.down):
             fix = "move them by name with `vmferry move`, or use `vmferry balance`"
             raise Refused(self.describe_doubt(), fix=fix)
 

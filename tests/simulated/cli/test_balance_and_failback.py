@@ -28,7 +28,7 @@ def test_failback_finds_the_vms_of_a_failover_that_vmferry_did_not_see(vmferry):
     assert "nothing to do" in vmferry("failback", "charlie", "--yes", on=backend).err
 
 
-def test_failback_without_the_scheduler_never_says_that_nothing_is_to_do(vmferry, monkeypatch):
+def test_failback_without_the_scheduler_says_what_is_not_known(vmferry, monkeypatch):
     async def time_out(*_):
         raise TimedOut("crm_simulate gave no answer")
 
@@ -40,7 +40,7 @@ def test_failback_without_the_scheduler_never_says_that_nothing_is_to_do(vmferry
     assert vmferry("failback", "charlie", "--yes", on=backend).code == 0
     assert on(backend, "charlie") == former
     again = vmferry("failback", "charlie", "--yes", on=backend)
-    assert again.code == 4 and "it is not known which VMs ran on charlie" in again.err
+    assert again.code == 0 and "it is not known which VMs ran on charlie" in again.err
 
 
 def test_failback_is_refused_while_the_node_is_down(vmferry):

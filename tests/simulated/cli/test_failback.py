@@ -162,19 +162,25 @@ def test_without_the_records_of_that_time_the_vms_are_not_known(site, kept):
     evacuate(site)
     while len(site.world.decisions.kept) > kept:
         site.world.decisions.kept.popitem(last=False)
-    assert f"it is not known which VMs ran on {NODE}" in site.type(f"failback {NODE}", code=4)
+    assert f"it is not known which VMs ran on {NODE}" in site.type(f"failback {NODE}")
+
+
+def test_a_node_that_never_left_has_nothing_to_do_without_records(site):
+    site.world.decisions.kept.clear()
+    last = site.type(f"failback {NODE}").splitlines()[-1]
+    assert "it is not known which VMs" in last and last.endswith("nothing to do")
 
 
 def test_older_records_are_read_if_the_newest_do_not_tell(site, monkeypatch):
     evacuate(site)
     monkeypatch.setattr(displaced, "DEPTHS", (1, 2))
-    assert "that vmferry reads only go back to" in site.type(f"failback {NODE}", code=4)
+    assert "that vmferry reads only go back to" in site.type(f"failback {NODE}")
     monkeypatch.setattr(displaced, "DEPTHS", (1, 100))
     site.type(f"failback {NODE}")
     assert site.places == site.before
 
 
-def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
+def hide_records_of_charlie(monkeypatch):
     list_files = SimulatedHistory.list_files
 
     async def list_without_charlie(history, node):
@@ -182,8 +188,20 @@ def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
             raise Unreachable("no route to host", where=node)
         return await list_files(history, node)
 
-    evacuate(site)
     monkeypatch.setattr(SimulatedHistory, "list_files", list_without_charlie)
+
+
+def test_it_is_refused_if_vms_stay_away_and_there_may_be_others(site, monkeypatch):
+    evacuate(site)
+    hide_records_of_charlie(monkeypatch)
+    for vm in site.former:
+        site.world.guest(vm).allow_migrate = False
+    assert "not known whether other VMs" in site.type(f"failback {NODE}", code=4)
+
+
+def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
+    evacuate(site)
+    hide_records_of_charlie(monkeypatch)
     assert "not known whether other VMs" in site.type(f"failback {NODE}").splitlines()[-1]
     assert site.places == site.before
 
