@@ -134,6 +134,16 @@ def standing_text(vm: VM) -> str:
     return f"{vm.id} {state_text(vm)}{f' on {where}' if where else ''}"
 
 
+def immovable_text(vm: VM) -> str | None:
+    """What follows `it is` if Pacemaker neither moves nor stops the VM; `None` if it does. A VM
+    that is blocked or in maintenance mode also counts as unmanaged, so that comes last."""
+    if vm.state is VMState.BLOCKED:
+        return "blocked"
+    if vm.maintenance:
+        return "in maintenance mode"
+    return None if vm.managed else "unmanaged"
+
+
 def is_down(vm: VM) -> bool:
     """Whether it should run, and runs nowhere."""
     runs_nowhere = vm.state is VMState.STOPPED and not vm.found_on

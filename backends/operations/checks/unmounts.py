@@ -1,23 +1,28 @@
-"""The guests that end because a Filesystem resource is stopped under them.
+"""The guests that end because a resource is stopped under them.
 
-The scheduler waits only for VMs that are ordered after the resource. The agent kills every other
-process that has a file open there. With `force_unmount=false` its stop fails instead, and the node
-is fenced (`heartbeat/Filesystem` of resource-agents 4.12).
+An order protects a guest only if Pacemaker stops or moves its VM first. It does neither to a VM
+that is unmanaged, blocked or in maintenance mode, and stops what that VM needs all the same.
+
+The agent of a Filesystem resource kills every process that has a file open there. With
+`force_unmount=false` its stop fails instead, and the node is fenced (`heartbeat/Filesystem` of
+resource-agents 4.12). For other resources, only the constraints tell who uses them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.op_history import places
+from backends.analysis.states import immovable_text
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.domain.model import Domain
 from backends.domain.parser import parse_domain
-from backends.model.cluster import LOST, Cluster
+from backends.model.cluster import LOST, VM, Cluster, VMState
 from backends.model.findings import Probe, ProbeResult
 from backends.model.plan import Action, ActionKind, Transition
 from backends.pacemaker.cib.shared import read_shared
@@ -33,8 +38,8 @@ class _Mount(Struct, frozen=True):
     directory: str
     kills: bool
     """Whether its stop kills the processes that use it. Otherwise the stop fails."""
-    unordered: frozenset[str]
-    """The VMs for which its stop does not wait."""
+    ordered: frozenset[str]
+    """The VMs whose stop or migration comes before its stop."""
 
 
 class _Guest(Struct, frozen=True):
@@ -46,23 +51,88 @@ class _Guest(Struct, frozen=True):
 
 
 async def add_killed_guests(backend: Backend, transitions: Sequence[Transition]) -> list[Action]:
-    """Return the actions of these transitions, and one for each guest that an unmount ends."""
+    """Return the actions of these transitions, and a stop for each guest under which they stop a
+    resource that it uses."""
     cluster = backend.cluster
     actions = [action for transition in transitions for action in transition]
-    if not any(_is_unmount(cluster, action) for action in actions):
+    nodes = {vm.id: _locate_guest(vm) for vm in cluster.vms}
+    immovable = [vm.id for vm in cluster.vms if nodes[vm.id] and immovable_text(vm)]
+    stops = [each for each in actions if _ends_service(cluster, each)]
+    has_unmount = any(_is_unmount(cluster, each) for each in stops)
+    if not has_unmount and not (stops and immovable):
         return actions
-    mounts = await run_in_thread(_read_mounts, await backend.configuration(), cluster)
-    places = {vm.id: vm.node for vm in cluster.vms}
+    cib = await backend.configuration()
+    mounts = await run_in_thread(_read_mounts, cib, cluster) if has_unmount else {}
+    needs = await run_in_thread(_read_needs, cib, cluster, immovable)
     actions = []
     for transition in transitions:
+        handled = {each.resource: each.target for each in transition if not each.is_blocked}
         killed: dict[str, Action] = {}
+        for vm in cluster.vms:
+            if vm.id in needs and vm.id not in handled:
+                for stop in _list_stops_below(cluster, vm, nodes[vm.id], needs[vm.id], transition):
+                    killed.setdefault(vm.id, stop)
         for unmount in transition:
             if _is_unmount(cluster, unmount) and unmount.primitive in mounts:
-                killed |= await _find_killed(backend, unmount, mounts, places)
+                exposed = _list_exposed(cluster, unmount, mounts, nodes, handled)
+                killed = await _find_killed(backend, unmount, mounts, exposed) | killed
         actions += (_apply_kill(action, killed.pop(action.resource, None)) for action in transition)
         actions += killed.values()
-        places |= {each.resource: each.target for each in transition if not each.is_blocked}
+        nodes |= {name: (target,) if target else () for name, target in handled.items()}
     return actions
+
+
+def _locate_guest(vm: VM) -> tuple[str, ...]:
+    """Return the nodes on which the VM's guest may be running."""
+    nodes = places(vm) or (vm.node,)
+    without_guest = vm.node if vm.missing else None
+    return tuple(node for node in nodes if node is not None and node != without_guest)
+
+
+def _ends_service(cluster: Cluster, action: Action) -> bool:
+    """Return whether the action stops or demotes a resource that is no VM."""
+    if action.is_blocked or action.kind is ActionKind.FENCE or cluster.vm(action.resource):
+        return False
+    return action.kind in INTERRUPTING or action.kind is ActionKind.DEMOTE
+
+
+def _read_needs(cib: bytes, cluster: Cluster, vms: Collection[str]) -> dict[str, dict[str, bool]]:
+    """Return the primitives that each of these VMs is ordered after or colocated with, each with
+    whether it must be promoted. What only another VM needs is left out."""
+    dependencies, others = read_shared(cib).dependencies, {vm.id for vm in cluster.vms}
+    return {vm: dependencies.needed_by(vm, but=others) for vm in vms}
+
+
+def _list_stops_below(
+    cluster: Cluster,
+    vm: VM,
+    nodes: Collection[str],
+    needs: Mapping[str, bool],
+    transition: Transition,
+) -> Iterator[Action]:
+    """Yield a stop of this immovable VM for each action that takes away something that it needs:
+    on one of its `nodes`, or in the whole cluster."""
+    for action in transition:
+        if action.primitive not in needs or not _ends_service(cluster, action):
+            continue
+        is_demotion = action.kind is ActionKind.DEMOTE
+        if is_demotion and not needs[action.primitive]:
+            continue
+        is_local = (action.source or action.target) in nodes
+        if is_local or (nodes and _stops_everywhere(cluster, action.primitive, transition)):
+            loss = f"{action.primitive} would be {'demoted' if is_demotion else 'stopped'}"
+            reason = f"it is {immovable_text(vm)}, and {loss} under its running guest"
+            yield Action(ActionKind.STOP, vm.id, vm.node, None, reason)
+
+
+def _stops_everywhere(cluster: Cluster, name: str, transition: Transition) -> bool:
+    """Return whether the resource is active now, and on no node after this transition."""
+    resource = cluster.resource(name)
+    active = {node for node, _ in resource.roles} if resource else set()
+    own = [each for each in transition if each.primitive == name and not each.is_blocked]
+    if not active or any(each.target for each in own):
+        return False
+    return active <= {each.source for each in own if each.kind is ActionKind.STOP}
 
 
 async def find_killed_domains(backend: Backend, actions: Sequence[Action]) -> dict[str, str]:
@@ -107,6 +177,8 @@ def _apply_kill(action: Action, kill: Action | None) -> Action:
     becomes a restart on its target."""
     if kill is None:
         return action
+    if action.is_blocked:
+        return kill
     kind = ActionKind.MOVE if action.kind is ActionKind.MIGRATE else action.kind
     return Action(kind, action.resource, action.source, action.target, kill.reason)
 
@@ -120,35 +192,57 @@ def _read_mounts(cib: bytes, cluster: Cluster) -> dict[str, _Mount]:
         primitive.id: _Mount(
             primitive.parameters().get("directory", "/"),
             truth(primitive.parameters().get("force_unmount")) is not False,
-            frozenset(vm for vm, resources in earlier.items() if primitive.id not in resources),
+            frozenset(vm for vm, resources in earlier.items() if primitive.id in resources),
         )
         for primitive in config.primitives()
         if primitive.agent.endswith(_AGENT)
     }
 
 
-async def _find_killed(
-    backend: Backend,
+def _list_exposed(
+    cluster: Cluster,
     unmount: Action,
     mounts: Mapping[str, _Mount],
-    places: Mapping[str, str | None],
+    nodes: Mapping[str, Collection[str]],
+    handled: Collection[str],
+) -> list[_Guest]:
+    """Return the guests that this unmount does not wait for. `nodes`: where each VM runs by then.
+    `handled`: the resources on which Pacemaker acts in the same transition."""
+    mount, exposed = mounts[unmount.primitive], []
+    for vm in cluster.vms:
+        present = _locate_guest(vm)
+        if unmount.source not in nodes[vm.id] or not present:
+            continue
+        if vm.id in mount.ordered and (vm.id in handled or _is_leaving(vm)):
+            continue
+        node = unmount.source if unmount.source in present else present[0]
+        exposed.append(_Guest(vm.id, vm.domain or vm.id, node))
+    if not mount.kills:  # otherwise they harm no VM, and `find_killed_domains` names them
+        exposed += _list_unmanaged(cluster, unmount.source)
+    return exposed
+
+
+def _is_leaving(vm: VM) -> bool:
+    """Return whether Pacemaker stops, moves or recovers the VM anyway. No prediction lists that."""
+    if immovable_text(vm):
+        return False
+    return vm.is_disabled or vm.state in (VMState.MIGRATING, VMState.STOPPING, VMState.FAILED)
+
+
+async def _find_killed(
+    backend: Backend, unmount: Action, mounts: Mapping[str, _Mount], exposed: Sequence[_Guest]
 ) -> dict[str, Action]:
-    """Return a stop for each VM that this unmount kills, or the fencing of the node if a guest
-    makes it fail. `places`: where each VM runs by then."""
+    """Return a stop for each of the `exposed` VMs that this unmount kills, or the fencing of the
+    node if a guest makes it fail."""
     cluster, name, node = backend.cluster, unmount.primitive, unmount.source or ""
     mount = mounts[name]
-    exposed = [
-        _Guest(vm.id, vm.domain or vm.id, vm.node)
-        for vm in cluster.vms
-        if places[vm.id] == node and vm.node is not None and vm.id in mount.unordered
-    ]
-    if not mount.kills:  # otherwise they harm no VM, and `find_killed_domains` names them
-        exposed += _list_unmanaged(cluster, node)
     killed = {}
     for guest, is_certain in (await _find_users(backend, exposed, unmount, mounts)).items():
         if mount.kills:
             kill = _describe_kill(unmount, mount, is_certain=is_certain)
-            reason = f"{kill}: no order protects it"
+            vm = cluster.vm(guest)
+            state = vm and immovable_text(vm)
+            reason = f"it is {state}, and {kill}" if state else f"{kill}: no order protects it"
             killed[guest] = Action(ActionKind.STOP, guest, node, None, reason)
         elif cluster.fencing_enabled:
             uses = "uses it" if is_certain else "may use it (not checked)"

@@ -6,7 +6,7 @@ Sources: "Pacemaker Explained" 2.1, "Specifying the Order in which Resources Sho
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import pairwise, product
 
 from lxml import etree
@@ -44,11 +44,15 @@ class Dependencies(Struct, frozen=True):
 
     def ordered_after(self, primitive: str) -> dict[str, bool]:
         """What starts before it, and stops after it. Optional orders count too."""
-        return _reachable(self.orders, primitive)
+        return _reachable(primitive, self.orders)
 
     def colocated_with(self, primitive: str) -> dict[str, bool]:
         """What must be active on its node."""
-        return _reachable(self.colocations, primitive)
+        return _reachable(primitive, self.colocations)
+
+    def needed_by(self, primitive: str, but: Container[str] = ()) -> dict[str, bool]:
+        """What it reaches by any mix of orders and colocations. No chain leads through `but`."""
+        return _reachable(primitive, self.orders, self.colocations, but=but)
 
 
 def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...]]) -> Dependencies:
@@ -147,11 +151,15 @@ def _graph(pairs: Iterable[Pair], members: Mapping[str, tuple[str, ...]]) -> Gra
     return graph
 
 
-def _reachable(graph: Graph, start: str) -> dict[str, bool]:
+def _reachable(start: str, *graphs: Graph, but: Container[str] = ()) -> dict[str, bool]:
     reached: dict[str, bool] = {}
     pending = [start]
     while pending:
-        for other, promoted in graph.get(pending.pop(), {}).items():
+        name = pending.pop()
+        edges = (edge for graph in graphs for edge in graph.get(name, {}).items())
+        for other, promoted in edges:
+            if other in but:
+                continue
             if other not in reached:
                 pending.append(other)
             reached[other] = promoted or reached.get(other, False)

@@ -6,11 +6,13 @@ from functools import partial
 
 import click
 
+from backends.analysis.op_history import failed_migration
+from backends.analysis.states import immovable_text
 from backends.backend import Backend
-from backends.model.cluster import NodeState
+from backends.model.cluster import VM, NodeState, VMState
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.operations.planning.proposal import AnyProposal
+from backends.operations.planning.proposal import Proposal
 from backends.operations.states import require_node
 from backends.operations.workflows.evacuation.abandoned import find_left_behind, propose_revert
 from backends.operations.workflows.evacuation.plan import (
@@ -125,12 +127,24 @@ async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> N
     )
 
 
-def _advise(whole: AnyProposal) -> str:
-    """Name the options that would empty the node."""
+def _advise(whole: Proposal[EvacuationPlan]) -> str:
+    """Name the commands or options that would empty the node."""
+    vms = list_vms_on(whole.plan.cluster, whole.plan.node)
+    if steps := [_advise_on_immovable(vm) for vm in vms if immovable_text(vm)]:
+        return f"{'; '.join(steps)}; then repeat the evacuation"
     if not whole.stakes.overfilled:
         return "--allow-reboot also moves what is left, with a restart"
     options = "--allow-reboot --allow-overfill" if whole.stakes.stopped else "--allow-overfill"
     return f"make room on the other nodes, or move what is left with {options}"
+
+
+def _advise_on_immovable(vm: VM) -> str:
+    """Name the command after which Pacemaker can move this VM again."""
+    if vm.state is VMState.BLOCKED:
+        verb = "abort" if failed_migration(vm) else "why"
+        return f"{vm.id} is blocked, see `vmferry {verb} {vm.id}`"
+    command = f"maintenance {vm.id} --end" if vm.maintenance else f"manage {vm.id}"
+    return f"{vm.id} is {immovable_text(vm)} until `vmferry {command}`"
 
 
 def _require_standby(backend: Backend, plan: EvacuationPlan, fix: str) -> None:

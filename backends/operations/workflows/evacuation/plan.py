@@ -16,7 +16,7 @@ from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
 from backends.analysis.op_history import ran_on_before
-from backends.analysis.states import state_text
+from backends.analysis.states import immovable_text, state_text
 from backends.analysis.stops import (
     INTERRUPTING,
     shutdown_warnings,
@@ -79,6 +79,8 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether no target has memory left for it, VM by VM."""
     is_left_out: bool = False
     """Whether it stays because of the operator's edits."""
+    loses_storage: bool = False
+    """Whether it has to stay, and a standby would stop something that its guest uses."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
         """Return what happens to the VM in this way of evacuating."""
@@ -172,9 +174,11 @@ class EvacuationPlan(Struct, frozen=True):
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
-        """Return the VMs that have to stay, and that a standby would move all the same."""
+        """Return the VMs that have to stay, and that a standby would move or harm."""
         staying = (each for each in self.vms if each.fate(way) is Outcome.STAY)
-        return tuple(e for e in staying if e.loses_data or e.is_left_out or e.overfills)
+        return tuple(
+            e for e in staying if e.loses_data or e.loses_storage or e.is_left_out or e.overfills
+        )
 
     @property
     def misfits(self) -> tuple[str, ...]:
@@ -366,9 +370,13 @@ def _plan_vm(
 ) -> EvacuatedVM:
     """Return the plan's entry for one VM. `action`: what a standby would do to it. `target`: where
     a move would migrate it live."""
-    standby_target = None
+    standby_target, loses_storage = None, False
+    is_elsewhere = node not in (vm.node, *vm.nodes)
     if action is None:
         fate, why = Outcome.STAY, _why_left_in_place(vm)
+    elif immovable_text(vm) and not is_elsewhere and not action.is_blocked:
+        # No consent is offered. The guest would be killed, and the node still not be empty.
+        fate, why, loses_storage = Outcome.STAY, action.reason or _why_left_in_place(vm), True
     elif (failure := why_migration_fails(cluster, action)) is not None:
         fate, why = _predict_failed_migration(vm, failure)
     elif action.kind is ActionKind.STOP:
@@ -381,7 +389,8 @@ def _plan_vm(
     earlier_nodes = {op.node for op in vm.history if ran_on_before(vm, op.node)}
     return EvacuatedVM(
         vm=vm.id,
-        is_elsewhere=node not in (vm.node, *vm.nodes),
+        is_elsewhere=is_elsewhere,
+        loses_storage=loses_storage,
         by_standby=fate,
         standby_target=standby_target,
         target=target,
@@ -395,10 +404,8 @@ def _plan_vm(
 
 def _why_left_in_place(vm: VM) -> str:
     """Return why a standby of its node does nothing to this VM."""
-    if not vm.managed:
-        return "it is unmanaged"
-    if vm.maintenance:
-        return "it is in maintenance mode"
+    if state := immovable_text(vm):
+        return f"it is {state}"
     if vm.failed:
         return f"it {state_text(vm)}"
     return "Pacemaker would leave it there"

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.op_history import calls, was_started
-from backends.analysis.states import standing_text, state_text
+from backends.analysis.states import immovable_text, standing_text, state_text
 from backends.journal.intents import EvacuationIntent, Evacuee
 from backends.model.cluster import LOST, VM, Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
@@ -173,8 +173,9 @@ def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
 
 
 def _name_state(vm: VM) -> str:
-    """Return one word for the VM's state, which is `unmanaged` if Pacemaker leaves it alone."""
-    return "unmanaged" if not vm.managed else vm.state.value
+    """Return the VM's state in a few words, or why Pacemaker leaves it alone."""
+    state = immovable_text(vm) or vm.state.value
+    return f"{state}, and its guest no longer runs" if vm.missing and not vm.found_on else state
 
 
 def list_still_on_node(

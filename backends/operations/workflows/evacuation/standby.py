@@ -13,8 +13,9 @@ from functools import partial
 from backends.aio.limits import stretch
 from backends.analysis.moves.outcome import SETTLED_S, MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, was_started
+from backends.analysis.states import immovable_text
 from backends.journal.intents import EvacuationIntent, Evacuee
-from backends.model.cluster import VM, Cluster, VMState
+from backends.model.cluster import VM, Cluster
 from backends.model.commands import node_commands
 from backends.model.errors import GuestBusy, Refused
 from backends.model.plan import Action, Command
@@ -107,7 +108,7 @@ async def follow_departures(run: Run, intent: EvacuationIntent) -> list[Outcome]
         stop. Report the stops that are awaited."""
         nonlocal said
         # A VM that made room for another may have come here before the standby.
-        if not all(map(_is_immovable, list_vms_on(cluster, node))):
+        if not all(map(immovable_text, list_vms_on(cluster, node))):
             return False
         active, known = list_active_resources(cluster, node), cluster.node(node)
         names = [r.id for r in active if r.managed and not (r.blocked or r.maintenance)]
@@ -142,7 +143,7 @@ def _judge_departure(
     """Return the outcome so far of a VM's move off the node in standby, such as migrated, restarted
     or under way. `quiet_s`: how long Pacemaker has been idle."""
     end = _read_move_outcome(cluster, evacuee, vm, node)
-    if _is_immovable(vm):
+    if immovable_text(vm):
         return MoveOutcome.CALLED_OFF if end is MoveOutcome.UNDERWAY else end
     if cluster.migration(vm.id) is None and node not in vm.nodes:
         if not vm.nodes:  # stopped: on the way to another node, or for good
@@ -153,12 +154,6 @@ def _judge_departure(
         if quiet_s > SETTLED_S:
             return MoveOutcome.UNPROVEN
     return MoveOutcome.IGNORED if quiet_s > stretch(IDLE_S) else MoveOutcome.UNDERWAY
-
-
-def _is_immovable(vm: VM) -> bool:
-    """Return whether Pacemaker cannot move the VM: it is unmanaged, in maintenance mode, or
-    blocked."""
-    return not vm.managed or vm.maintenance or vm.state is VMState.BLOCKED
 
 
 def _read_move_outcome(cluster: Cluster, evacuee: Evacuee, vm: VM, node: str) -> MoveOutcome:

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from backends.analysis.stops import stopped_guests
-from backends.model.cluster import UnmanagedDomain
+from backends.model.cluster import UnmanagedDomain, VMState
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
@@ -98,12 +98,30 @@ async def test_guest_without_a_resource_is_named(backend):
     assert (await find_killed_domains(backend, [UNMOUNT])).keys() == {"scratch"}
 
 
-async def test_evacuation_needs_consent_for_a_guest_that_its_standby_kills(backend, context):
+IMMOVABLE = {
+    "unmanaged": {"managed": False},
+    "in maintenance mode": {"managed": False, "maintenance": True},
+    "blocked": {"managed": False, "state": VMState.BLOCKED},
+}
+ORDER = '<rsc_order id="o" first="fs" then="web1"/>'
+
+
+def leave_alone(backend, state="unmanaged", **changes):
+    backend.show(partial(with_vm, **IMMOVABLE[state], **changes))
+    backend.world.guest("web1").managed = False
+
+
+@pytest.mark.parametrize("state", IMMOVABLE)
+@pytest.mark.parametrize("is_ordered", [True, False])
+async def test_evacuation_sets_no_standby_that_kills_a_guest(backend, context, state, is_ordered):
     mount(backend)
     attach(backend, file_disk("/vm/web1.img"))
-    backend.show(partial(with_vm, managed=False))
-    backend.world.guest("web1").managed = False
+    if is_ordered:
+        backend.configure("constraints", ORDER)
+    leave_alone(backend, state)
     backend.predict_also("crm_standby", UNMOUNT)
-    assert (await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)).stakes.stopped == (
-        "web1",
-    )
+    refusal = (await propose_evacuation(context, "alpha", EvacuationWay.STANDBY)).refusal
+    assert refusal.startswith(f"web1 stays on alpha: it is {state}, and fs ")
+    proposal = await propose_evacuation(context, "alpha")
+    assert not proposal.stakes.stopped
+    assert "crm_standby" not in [each.program for each in proposal.work.commands]
