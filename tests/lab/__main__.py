@@ -34,10 +34,10 @@ def _do(arguments: argparse.Namespace) -> None:
                 release=arguments.release,
                 stacks=arguments.profile,
                 fleet=vms,
+                is_site=arguments.site,
             )
-            print(
-                f"up: {' '.join(lab.nodes)}\nssh -F {lab.ssh_config} alpha (in the lab's network)"
-            )
+            print(f"up: {' '.join(lab.nodes)}")
+            print(f"ssh -F {lab.ssh_config} {lab.hosts[0]} (in the lab's network)")
         case "down":
             Lab(base_directory(arguments.base), cache.NODE_NAMES).down()
         case "prepare":
@@ -77,7 +77,7 @@ def _board(base: str | None, release: str | None, profile: list[str]) -> None:
     if not set(profile) <= set(lab.stacks):
         raise LabError("a lab without that profile is up: run `make lab-down` first")
     vmferry = Path(sys.executable).with_name("vmferry")
-    options = (*lab.login_options, "alpha")
+    options = (*lab.login_options, lab.hosts[0])
     words = [str(word) for word in (*lab.network.prefix(), vmferry, *options)]
     os.execvp(words[0], words)
 
@@ -100,6 +100,7 @@ def _parser() -> argparse.ArgumentParser:
     up = commands.add_parser("up", help="bring a lab up")
     up.add_argument("nodes", type=int, nargs="?", default=3, help="2 to 5 (default: 3)")
     up.add_argument("--fleet", choices=fleet.FLEETS, help="many guests, instead of the usual five")
+    up.add_argument("--site", action="store_true", help="the lab of the suite `days`")
     up.add_argument("--guests", type=int, default=fleet.COUNT, help="the size of that fleet")
     commands.add_parser("down", help="take it down")
     commands.add_parser("status", help="nodes, memory, CPU, VMs")

@@ -112,7 +112,7 @@ def cib_xml(nodes: Sequence[str], vms: Sequence[VM] = VMS, *, ipmi: bool = False
         _fencing(resources, nodes)
     if any(vm.after_clone for vm in vms):
         clone = SubElement(resources, "clone", id=CLONE)
-        _pairs(clone, "meta_attributes", f"{CLONE}-meta", {"interleave": "true"})
+        add_pairs(clone, "meta_attributes", f"{CLONE}-meta", {"interleave": "true"})
         _dummy(clone, "storage")
     groups: dict[str, Element] = {}
     for vm in vms:
@@ -135,7 +135,7 @@ def cib_xml(nodes: Sequence[str], vms: Sequence[VM] = VMS, *, ipmi: bool = False
                 {"id": f"order-{vm.name}", "first": CLONE, "then": vm.name, "kind": "Mandatory"},
             )
     defaults = SubElement(configuration, "rsc_defaults")
-    _pairs(defaults, "meta_attributes", "rsc-options", {"resource-stickiness": "100"})
+    add_pairs(defaults, "meta_attributes", "rsc-options", {"resource-stickiness": "100"})
     SubElement(cib, "status")
     return ElementTree.tostring(cib, encoding="unicode")
 
@@ -153,7 +153,7 @@ def _options(parent: Element, stonith_action: str) -> None:
         "migration-limit": "2",
         "load-threshold": "0%",
     }
-    _pairs(parent, "cluster_property_set", "cib-bootstrap-options", options)
+    add_pairs(parent, "cluster_property_set", "cib-bootstrap-options", options)
 
 
 def _fencing(parent: Element, nodes: Sequence[str]) -> None:
@@ -161,8 +161,8 @@ def _fencing(parent: Element, nodes: Sequence[str]) -> None:
         parent, "primitive", {"id": "fencing", "class": "stonith", "type": "fence_lab"}
     )
     parameters = {"pcmk_host_list": " ".join(nodes), "pcmk_host_check": "static-list"}
-    _pairs(fencing, "instance_attributes", "fencing-params", parameters)
-    _operations(fencing, {"monitor": (120, 20)})
+    add_pairs(fencing, "instance_attributes", "fencing-params", parameters)
+    add_operations(fencing, {"monitor": (120, 20)})
 
 
 def _ipmi_fencing(resources: Element, constraints: Element, node: str) -> None:
@@ -171,15 +171,15 @@ def _ipmi_fencing(resources: Element, constraints: Element, node: str) -> None:
     device = SubElement(resources, "primitive", agent)
     login = {"ip": bmc.address(node), "username": "fencer", "password": bmc.PASSWORD}
     parameters = {**login, "lanplus": "1", "cipher": "3", "pcmk_host_list": node}
-    _pairs(device, "instance_attributes", f"{name}-params", parameters)
-    _operations(device, {"monitor": (60, 60), "start": (0, 60)})
+    add_pairs(device, "instance_attributes", f"{name}-params", parameters)
+    add_operations(device, {"monitor": (60, 60), "start": (0, 60)})
     ban = {"id": f"{name}-elsewhere", "rsc": name, "node": node, "score": "-INFINITY"}
     SubElement(constraints, "rsc_location", ban)
 
 
 def _dummy(parent: Element, name: str) -> None:
     agent = {"id": name, "class": "ocf", "provider": "pacemaker", "type": "Dummy"}
-    _operations(SubElement(parent, "primitive", agent), {"monitor": (60, 20)})
+    add_operations(SubElement(parent, "primitive", agent), {"monitor": (60, 20)})
 
 
 def _virtual_domain(parent: Element, vm: VM) -> None:
@@ -196,15 +196,15 @@ def _virtual_domain(parent: Element, vm: VM) -> None:
     }
     if vm.migration_mib_per_s:
         parameters["migration_speed"] = str(vm.migration_mib_per_s)
-    _pairs(primitive, "instance_attributes", f"{vm.name}-params", parameters)
+    add_pairs(primitive, "instance_attributes", f"{vm.name}-params", parameters)
     if vm.live:
-        _pairs(primitive, "meta_attributes", f"{vm.name}-meta", {"allow-migrate": "true"})
+        add_pairs(primitive, "meta_attributes", f"{vm.name}-meta", {"allow-migrate": "true"})
     timeouts = {"start": 90, "stop": 60, "migrate_to": 180, "migrate_from": 60}
     operations = {name: (0, timeout) for name, timeout in timeouts.items()}
-    _operations(primitive, {"monitor": (MONITOR_S, 30), **operations})
+    add_operations(primitive, {"monitor": (MONITOR_S, 30), **operations})
 
 
-def _operations(parent: Element, operations: dict[str, tuple[int, int]]) -> None:
+def add_operations(parent: Element, operations: dict[str, tuple[int, int]]) -> None:
     listed = SubElement(parent, "operations")
     for name, (interval_s, timeout_s) in operations.items():
         SubElement(
@@ -217,7 +217,7 @@ def _operations(parent: Element, operations: dict[str, tuple[int, int]]) -> None
         )
 
 
-def _pairs(parent: Element, kind: str, name: str, pairs: dict[str, str]) -> None:
+def add_pairs(parent: Element, kind: str, name: str, pairs: dict[str, str]) -> None:
     block = SubElement(parent, kind, id=name)
     for key, value in pairs.items():
         SubElement(block, "nvpair", id=f"{name}-{key}", name=key, value=value)

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab import cache
-from lab.cib import VMS
 from lab.node import Node
 from lab.system import LabError, write
 
@@ -58,14 +57,13 @@ def _seen(lab: Lab, vm: str, why: str) -> Iterator[tuple[str, str]]:
     yield "the last tests on this lab", _end(lab.base / TESTS)
     yield "the end of its console", _end(lab.consoles.path(vm))
     for name, node in lab.members.items():
-        yield name, _of_node(node, vm)
+        yield name, _of_node(node, vm, lab.domains.get(vm, vm))
     yield "the cluster", _answer(lambda: lab.cluster.ask("crm_mon", "-1", "-o", "-f", "-t"))
     yield "constraints", _answer(lambda: lab.cluster.ask("cibadmin", "-Q", "-o", "constraints"))
 
 
-def _of_node(node: Node, vm: str) -> str:
+def _of_node(node: Node, vm: str, domain: str) -> str:
     """What a node knows of a VM's guest."""
-    domain = next((each.domain_name for each in VMS if each.name == vm), vm)
     virsh = [f"timeout {ANSWER_S} virsh {words}" for words in OF_A_DOMAIN]
     script = f"exec 2>&1; vm={vm}; domain={domain}; set -v\n" + "\n".join((*OF_A_NODE, *virsh))
     return _answer(lambda: node.run("sh", "-c", script, check=False))

@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Self
 from xml.etree.ElementTree import Element
 
-from lab import bmc, cache, enterprise, inquest, keeper, network, pace, releases, reset, seed
+from lab import bmc, cache, enterprise, inquest, keeper, network, pace, releases, reset, seed, site
 from lab.cib import VM
 from lab.cluster import Cluster
 from lab.consoles import Consoles, Silent
@@ -43,12 +43,16 @@ class Lab:
         of: Sequence[str] = (),
         stacks: Sequence[str] = (),
         fleet: Sequence[VM] = (),
+        *,
+        is_site: bool = False,
     ) -> None:
         self.base = base
         self.nodes = nodes
         self.stacks = tuple(stacks)
         self.fleet = tuple(fleet)
-        self.vms = self.fleet or list_vms(stacks)
+        self.is_site = is_site
+        self.vms = site.VMS if is_site else self.fleet or list_vms(stacks)
+        self.domains = {vm.name: vm.domain_name for vm in self.vms}
         self.releases = dict(zip(nodes, of, strict=False))
         self.network = network.Network(base)
         self.members = {name: Node(name, base) for name in nodes}
@@ -66,12 +70,15 @@ class Lab:
         release: str | None = None,
         stacks: Sequence[str] = (),
         fleet: Sequence[VM] = (),
+        *,
+        is_site: bool = False,
     ) -> Self:
         """Bring up a lab: all nodes online, every VM Started (its guest boots for 12 s more).
 
         With an `owner` (a process id) the lab goes down when that process ends. `release`: of all
         nodes, or of each ("bookworm,trixie,trixie"); see `releases.of_nodes`.
         `stacks`: see `lab.stacks`. `fleet`: guests of `lab.fleet`, instead of the usual ones.
+        `is_site`: see `lab.site`.
         Raises LabError where a lab is up already or does not come up.
         """
         if os.geteuid():
@@ -84,7 +91,11 @@ class Lab:
             raise LabError("a lab with a profile has nodes of this machine's own release")
         if STACKS.keys() & stacks and nodes != len(NODES):
             raise LabError("a lab with a stack has three nodes")
-        lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of, stacks, fleet)
+        if is_site and (fleet or STACKS.keys() & stacks):
+            raise LabError("the site has its own guests, and none of a fleet or a stack")
+        lab = cls(
+            base_directory(base), cache.NODE_NAMES[:nodes], of, stacks, fleet, is_site=is_site
+        )
         if lab.network.keeper_pid:
             raise LabError(f"a lab is up already in {lab.base}")
         lab.down()
@@ -97,7 +108,10 @@ class Lab:
             lines = [f"{node} {release}\n" for node, release in lab.releases.items()]
             write(lab.base / "nodes.txt", "".join(lines))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
-            write(lab.ssh_config, seed.ssh_config(lab.nodes, lab.known_hosts, lab.user))
+            config = seed.ssh_config(lab.nodes, lab.known_hosts, lab.user, is_site=is_site)
+            write(lab.ssh_config, config)
+            if is_site:
+                write(lab.base / "site", "")
             store_fleet(lab.base, fleet)
             for name in stacks:
                 write(lab.base / "stacks" / name, "")
@@ -120,7 +134,8 @@ class Lab:
             raise LabError(f"no lab is up in {directory}") from None
         nodes, of = zip(*(line.split() for line in lines), strict=True)
         stacks = sorted(each.name for each in directory.glob("stacks/*"))
-        return cls(directory, nodes, of, stacks, read_fleet(directory))
+        is_site = (directory / "site").exists()
+        return cls(directory, nodes, of, stacks, read_fleet(directory), is_site=is_site)
 
     def __enter__(self) -> Self:
         return self
@@ -152,7 +167,8 @@ class Lab:
         seed.fill_storage(self.base / "shared", self.nodes, self.stacks, self.vms)
         roots = releases.prepare(tuple(self.releases.values()))
         for name, node in self.members.items():
-            node.format(self.nodes, roots[self.releases[name]], self.stacks, self.fleet)
+            root = roots[self.releases[name]]
+            node.format(self.nodes, root, self.stacks, self.fleet, is_site=self.is_site)
         members = tuple(self.members.values())
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda node: node.power_on(self.network), members))
@@ -192,8 +208,13 @@ class Lab:
 
     @property
     def ssh_config(self) -> Path:
-        """An ssh_config with every node by name."""
+        """An ssh_config with each of `hosts`."""
         return self.base / "ssh_config"
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The names by which the operator reaches the nodes."""
+        return tuple(map(site.alias, self.nodes)) if self.is_site else self.nodes
 
     @property
     def is_enterprise(self) -> bool:

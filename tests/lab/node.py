@@ -59,14 +59,22 @@ class Node:
         return Path(f"{self.root}{enterprise.ENABLED_SOCKETS}").is_dir()
 
     def format(
-        self, nodes: Sequence[str], root: Root, stacks: Sequence[str], fleet: Sequence[VM]
+        self,
+        nodes: Sequence[str],
+        root: Root,
+        stacks: Sequence[str],
+        fleet: Sequence[VM],
+        *,
+        is_site: bool = False,
     ) -> None:
         """Give the node a new disk."""
         shutil.rmtree(self.directory, ignore_errors=True)
         for part in ("upper", "work", "root"):
             (self.directory / part).mkdir(parents=True)
         (self.directory / "lower").symlink_to(root.directory)
-        seed.fill_upper(self.directory / "upper", self.name, nodes, root, stacks, fleet)
+        seed.fill_upper(
+            self.directory / "upper", self.name, nodes, root, stacks, fleet, is_site=is_site
+        )
 
     def boot(self, network: Network) -> None:
         """Switch the power on and start the daemons; the cluster takes some seconds more."""

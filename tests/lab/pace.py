@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
+from lab import site
 from lab.cib import MEMORY_MIB, VM, VMS, domain_xml
 from lab.system import LabError
 
@@ -24,7 +25,7 @@ EVERY_S = 1.0
 """A copy with a `migration_speed` takes at least three seconds."""
 
 DOMAINS = {vm.name: vm.domain_name for vm in VMS}
-WITHOUT_LIMIT = frozenset(vm.name for vm in VMS if not vm.migration_mib_per_s)
+WITHOUT_LIMIT = frozenset(vm.name for vm in (*VMS, *site.VMS) if not vm.migration_mib_per_s)
 """Their copies can be over within `EVERY_S`. They keep a speed that is set beforehand."""
 
 
@@ -32,7 +33,7 @@ def set_speed(lab: Lab, mib_per_s: int, vms: Collection[str] = tuple(DOMAINS)) -
     """Of the copies of these that run now; VirtualDomain sets it anew at the start of each."""
     for node, vm, operation in lab.cluster.pending():
         if operation == "migrate_to" and vm in vms:
-            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), mib_per_s)
+            _virsh(lab, node, "migrate-setspeed", lab.domains.get(vm, vm), mib_per_s)
 
 
 def hurry(lab: Lab) -> None:
@@ -40,9 +41,9 @@ def hurry(lab: Lab) -> None:
     hear its power button until the timeout."""
     for node, vm, operation in lab.cluster.pending():
         if operation == "migrate_to":
-            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), UNLIMITED_MIB_PER_S)
+            _virsh(lab, node, "migrate-setspeed", lab.domains.get(vm, vm), UNLIMITED_MIB_PER_S)
         elif operation == "stop":
-            _virsh(lab, node, "destroy", DOMAINS.get(vm, vm))
+            _virsh(lab, node, "destroy", lab.domains.get(vm, vm))
 
 
 def _virsh(lab: Lab, node: str, *words: object) -> None:
@@ -75,7 +76,7 @@ def _set_speed_everywhere(lab: Lab, mib_per_s: int, vms: Collection[str]) -> Non
     """Also reach a copy that has not begun, or that Pacemaker has lost track of."""
     for node in lab.nodes:
         for vm in vms:
-            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), mib_per_s)
+            _virsh(lab, node, "migrate-setspeed", lab.domains.get(vm, vm), mib_per_s)
 
 
 @contextmanager

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cache, cib, enterprise, files, meminfo, pacemaker
+from lab import cache, cib, enterprise, files, meminfo, pacemaker, site
 from lab.network import OPERATOR, address
 from lab.releases import Root
 from lab.stacks import STACKS, list_vms, twin
@@ -43,10 +43,12 @@ def known_hosts(nodes: Sequence[str]) -> str:
     return "".join(f"{node},{address(node)} {cache.public(f'host-{node}')}" for node in nodes)
 
 
-def ssh_config(nodes: Sequence[str], known: Path, user: str = "root") -> str:
+def ssh_config(
+    nodes: Sequence[str], known: Path, user: str = "root", *, is_site: bool = False
+) -> str:
     """What an operator has in ~/.ssh/config."""
     return "".join(
-        f"Host {node}\n"
+        f"Host {site.alias(node) if is_site else node}\n"
         f"  HostName {address(node)}\n"
         f"  User {user}\n"
         f"  IdentityFile {cache.key('operator')}\n"
@@ -64,15 +66,19 @@ def fill_upper(
     root: Root,
     stacks: Sequence[str],
     fleet: Sequence[cib.VM],
+    *,
+    is_site: bool = False,
 ) -> None:
     """Write everything a node needs before it is booted for the first time."""
     for directory in OPAQUE:
         (upper / directory).mkdir(parents=True, exist_ok=True)
         os.setxattr(upper / directory, "trusted.overlay.opaque", b"y")
-    _identity(upper, node, nodes)
+    _identity(upper, node, nodes, is_site)
     _ssh(upper, node, nodes)
     _users(upper, root)
-    _cluster(upper, nodes, root, stacks, fleet)
+    _cluster(upper, nodes, root, stacks, fleet, is_site)
+    if is_site:
+        site.add_modprobe(upper)
     if fleet:
         meminfo.install(upper, fleet)
     pacemaker.add_layer(upper, root)
@@ -99,12 +105,14 @@ def fill_storage(
     write(shared / "fence/nodes", "\n".join(nodes) + "\n")
 
 
-def _identity(upper: Path, node: str, nodes: Sequence[str]) -> None:
+def _identity(upper: Path, node: str, nodes: Sequence[str], is_site: bool) -> None:
     host_uuid = uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{node}")
     hosts = ["127.0.0.1 localhost", f"{OPERATOR} operator"]
     hosts += [f"{address(name)} {name}" for name in nodes]
+    if is_site:
+        hosts += [f"{address(name)} {site.host_name(name)}" for name in nodes]
     write(upper / "etc/hosts", "\n".join(hosts) + "\n")
-    write(upper / "etc/hostname", f"{node}\n")
+    write(upper / "etc/hostname", f"{site.host_name(node) if is_site else node}\n")
     write(upper / "etc/machine-id", f"{host_uuid.hex}\n")
     write(upper / "etc/libvirt/libvirtd.conf", files.fill("libvirtd.conf", host_uuid=host_uuid))
     write(upper / "etc/libvirt/qemu.conf", files.text("qemu.conf"))
@@ -138,7 +146,12 @@ def _users(upper: Path, root: Root) -> None:
 
 
 def _cluster(
-    upper: Path, nodes: Sequence[str], root: Root, stacks: Sequence[str], fleet: Sequence[cib.VM]
+    upper: Path,
+    nodes: Sequence[str],
+    root: Root,
+    stacks: Sequence[str],
+    fleet: Sequence[cib.VM],
+    is_site: bool,
 ) -> None:
     members = "".join(
         files.fill("corosync-node.conf", address=address(node), name=node, number=number)
@@ -151,7 +164,10 @@ def _cluster(
     for tool in ("usr/sbin/fence_lab", "usr/sbin/reboot", "usr/local/bin/findmnt"):
         write(upper / tool, files.text(Path(tool).name), 0o755)
     seeded = upper / "var/lib/pacemaker/cib/cib.xml"
-    write(seeded, cib.cib_xml(nodes, fleet or list_vms(stacks), ipmi="ipmi" in stacks), 0o600)
+    if is_site:
+        write(seeded, site.cib_xml(nodes), 0o600)
+    else:
+        write(seeded, cib.cib_xml(nodes, fleet or list_vms(stacks), ipmi="ipmi" in stacks), 0o600)
     for directory in CLUSTER_DIRECTORIES:
         (upper / directory).chmod(0o750)
     (upper / "var/log/pacemaker").chmod(0o770)

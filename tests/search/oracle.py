@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from xml.etree.ElementTree import Element
 
 from lab import Lab
-from lab.cib import VMS
 
 Setting = tuple[str, str, str]
 """Something in the configuration: whose it is, its name and its value."""
@@ -55,7 +54,7 @@ def observe(lab: Lab) -> Observation:
     listed = {node: lab.run(node, "pgrep", "-af", "guest=", check=False) for node in lab.nodes}
     processes = {
         vm.name: nodes
-        for vm in VMS
+        for vm in lab.vms
         if (nodes := tuple(n for n in lab.nodes if f"guest={vm.domain_name}," in listed[n]))
     }
     guests = lab.consoles.wait_all({vm: lab.consoles.last(vm) for vm in processes})

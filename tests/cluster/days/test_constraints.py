@@ -2,6 +2,7 @@
 
 import pytest
 
+from lab.site import WEB2
 from support.engine.operator import DONE
 
 pytestmark = pytest.mark.variant
@@ -13,16 +14,16 @@ def constraints(lab):
 
 def test_a_ban_and_a_preference_are_replaced(operator, aftermath, lab):
     for line, expires in (
-        ("ban web2 bravo --for 1h", True),
-        ("ban web2 bravo --for 2d", True),
-        ("ban web2 bravo", False),
-        ("prefer web2 charlie --for 2d", True),
-        ("prefer web2 bravo", False),
+        (f"ban {WEB2} bravo --for 1h", True),
+        (f"ban {WEB2} bravo --for 2d", True),
+        (f"ban {WEB2} bravo", False),
+        (f"prefer {WEB2} charlie --for 2d", True),
+        (f"prefer {WEB2} bravo", False),
     ):
         before = constraints(lab)
         operator.run(*line.split(), "--yes").expect(DONE)
         assert constraints(lab) != before, line
         assert ("date_expression" in constraints(lab)) == expires, line
-    assert lab.where("web2") == "bravo"
-    operator.run("prefer", "web2", "bravo", "--lift", "--yes").expect(DONE)
+    assert lab.where(WEB2) == "bravo"
+    operator.run("prefer", WEB2, "bravo", "--lift", "--yes").expect(DONE)
     aftermath.check()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from lab import Lab
 from lab.pace import hurried
 from support.engine.aftermath import Aftermath
@@ -15,6 +17,7 @@ from support.waiting import PATIENCE_S
 NODES = ("charlie", "alpha")
 
 
+@pytest.mark.variant
 def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:

@@ -60,7 +60,8 @@ rmdir /.old
 
 # Who that is differs from one release to another.
 install -d -m 750 -o hacluster -g haclient /run/crm
-hostname "$node"
+hostname "$(cat /etc/hostname)"
+echo "$node" >/run/lab-node
 ip link set lo up
 ip link add br-vm type bridge
 ip link set br-vm up

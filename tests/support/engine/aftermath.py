@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from difflib import unified_diff
 from xml.etree import ElementTree
 
-from lab import Lab
+from lab import Lab, site
 from support.engine.tally import Cause, Tally
 from support.waiting import PATIENCE_S
 
@@ -31,6 +31,12 @@ class Aftermath:
     def expect_reboot(self, vm: str, cause: Cause) -> None:
         self._reboots[vm] = cause
 
+    def expect_removal(self, *constraints: str) -> None:
+        """These constraints are there, and it is the purpose of the act that they go."""
+        for constraint in constraints:
+            (line,) = (line for line in self._configuration if repr(("id", constraint)) in line)
+            self._configuration.remove(line)
+
     def check(self, *, failures: bool = False) -> None:
         """Assert that no guest was rebooted but those expected, and that nothing is left.
 
@@ -38,9 +44,12 @@ class Aftermath:
         """
         rebooted = self._check_harm(self._reboots)
         assert rebooted == self._reboots.keys(), f"not rebooted: {self._reboots.keys() - rebooted}"
+        self.check_configuration()
+        assert self._lab.cluster.failures() is failures
+
+    def check_configuration(self) -> None:
         changed = "\n".join(unified_diff(self._configuration, configuration(self._lab), n=0))
         assert not changed, changed
-        assert self._lab.cluster.failures() is failures
 
     def check_harm(self, at_risk: Collection[str], cause: Cause) -> None:
         """Assert that no guest was rebooted but some of these, and that nothing else is harmed."""
@@ -94,6 +103,7 @@ def in_maintenance(lab: Lab) -> list[str]:
 
 
 def leftovers(lab: Lab) -> list[str]:
-    """The ids of the constraints that moves and bans left."""
+    """The ids of the constraints that moves and bans left, except the site's own."""
+    seeded = (site.BAN, *site.HOMES.values()) if lab.is_site else ()
     ids = [location.get("id", "") for location in lab.cib().iter("rsc_location")]
-    return [name for name in ids if name.startswith("cli-")]
+    return [name for name in ids if name.startswith("cli-") and name not in seeded]

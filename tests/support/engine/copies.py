@@ -9,7 +9,6 @@ from difflib import unified_diff
 from xml.etree import ElementTree
 
 from lab import Lab
-from lab.pace import DOMAINS
 from search.oracle import find_faults, observe, read_log
 from support.engine.aftermath import Aftermath
 from support.waiting import PATIENCE_S
@@ -18,11 +17,11 @@ _EMPTY_SETS = "/cib/configuration//*[contains(name(), '_attributes')][not(*)][no
 
 
 def is_copying(lab: Lab, vm: str, source: str = "alpha") -> bool:
-    return "Data remaining" in lab.run(source, "virsh", "domjobinfo", DOMAINS[vm], check=False)
+    return "Data remaining" in lab.run(source, "virsh", "domjobinfo", lab.domains[vm], check=False)
 
 
 def fail_copy(lab: Lab, vm: str, source: str = "alpha") -> None:
-    lab.run(source, "virsh", "domjobabort", DOMAINS[vm])
+    lab.run(source, "virsh", "domjobabort", lab.domains[vm])
 
 
 def rest(lab: Lab) -> None:

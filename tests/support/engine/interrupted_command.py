@@ -72,7 +72,7 @@ class CommandLine:
         """Run a command, and assert its exit code. At the point `at` it waits for `then`, or is
         killed. `killed_at`: a later point. `impatient`: it waits seconds for a new boot id,
         instead of minutes."""
-        hosts = [f"--host={node}" for node in self.lab.nodes]
+        hosts = [f"--host={host}" for host in self.lab.hosts]
         argv = [*words, "--json", *self.lab.login_options, *hosts]
         points = [point for point in (at, killed_at) if point]
         argv = [json.dumps(points), str(impatient), *argv]

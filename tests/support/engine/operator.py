@@ -74,7 +74,7 @@ class Operator:
     def running(self, *words: str, on_terminal: bool = False) -> Iterator[Running]:
         """The command is killed if it outlives the block. A failed test shows what it printed."""
         self.home.mkdir(exist_ok=True)
-        login = (*self.lab.login_options, *(f"--host={n}" for n in self.lab.nodes))
+        login = (*self.lab.login_options, *(f"--host={n}" for n in self.lab.hosts))
         if "--user" in words:  # Only the lab's own operator may sudo.
             login = tuple(word for word in login if word != "--sudo")
         argv = [str(PROGRAM), *words, *login]

@@ -6,13 +6,15 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from lab import VMS, Lab, reset
+from lab import Lab, reset
 from lab.cib import domain_xml
-from lab.pace import DOMAINS, held, restart
-from support.engine.copies import is_copying, rest
-from support.engine.operator import DONE, Operator, Running
+from lab.pace import held, hurried, restart
+from lab.site import IMAGES, WEB1, WEB2
+from support.engine.copies import fail_copy, is_copying, rest
+from support.engine.operator import DONE, FAILED, Operator, Running
 
-IMAGES = "/srv/lab/images"
+OLD_MAC, NEW_MAC = "52:54:00:4c:", "52:54:00:4d:"
+"""How the address of a guest begins, before and after an edit."""
 PULL_BACKUP = """<domainbackup mode='pull'>
   <server transport='unix' socket='/tmp/backup.sock'/>
   <disks><disk name='vda' type='file'><scratch file='/tmp/backup.scratch'/></disk></disks>
@@ -35,7 +37,7 @@ class Site:
 
     def close(self) -> None:
         with self._cleanups:
-            altered = [vm for vm in VMS if vm.name in self._altered]
+            altered = [vm for vm in self._lab.vms if vm.name in self._altered]
             for vm in altered:
                 self.definition(vm.name).write_text(domain_xml(vm))
             if altered:
@@ -45,7 +47,9 @@ class Site:
 
     def virsh(self, command: str, vm: str, *arguments: str) -> str:
         """Run a command on the guest's node."""
-        return self._lab.run(self._lab.where(vm), "virsh", command, DOMAINS[vm], *arguments)
+        return self._lab.run(
+            self._lab.where(vm), "virsh", command, self._lab.domains[vm], *arguments
+        )
 
     def alter(self, command: str, vm: str, *arguments: str) -> None:
         """Run a command of virsh that changes the guest until its next start."""
@@ -80,7 +84,7 @@ class Site:
     @contextmanager
     def backup(self, vm: str) -> Iterator[None]:
         """Run a pull backup, as virtnbdbackup does, and assert that nothing ends it early."""
-        virsh, domain = (self._lab.where(vm), "virsh"), DOMAINS[vm]
+        virsh, domain = (self._lab.where(vm), "virsh"), self._lab.domains[vm]
         self._lab.run(*virsh, "backup-begin", domain, "/dev/stdin", stdin=PULL_BACKUP)
         try:
             yield
@@ -106,17 +110,19 @@ class Site:
         assert not self._lab.run(node, "virsh", "list", "--name").split()
 
     def end_standby(self, node: str) -> None:
+        """End the standby, and wait for the VMs that their `cli-prefer` brings back."""
         self._lab.cluster.ask("crm_attribute", "--node", node, "--name", "standby", "--delete")
-        rest(self._lab)
+        with hurried(self._lab):
+            rest(self._lab)
 
 
 @contextmanager
 def during_first_copy(evacuation: Running) -> Iterator[str]:
     """Keep the first migration from alpha going. Yield the VM that waits for its turn."""
     lab = evacuation.lab
-    with held(lab, "web1", "web2"):
-        evacuation.until(lambda: is_copying(lab, "web1") or is_copying(lab, "web2"), "a copy")
-        yield "web2" if is_copying(lab, "web1") else "web1"
+    with held(lab, WEB1, WEB2):
+        evacuation.until(lambda: is_copying(lab, WEB1) or is_copying(lab, WEB2), "a copy")
+        yield WEB2 if is_copying(lab, WEB1) else WEB1
 
 
 @contextmanager
@@ -129,3 +135,11 @@ def during_evacuation(operator: Operator, site: Site) -> Iterator[str]:
         evacuation.end().expect(DONE)
     site.assert_evacuated("alpha")
     site.end_standby("alpha")
+
+
+def confirm_and_fail_copy(command: Running, vm: str, source: str) -> None:
+    with held(command.lab, vm):
+        command.confirm()
+        command.until(lambda: is_copying(command.lab, vm, source), f"the copy of {vm}")
+        fail_copy(command.lab, vm, source)
+    command.end().expect(FAILED)
