@@ -40,6 +40,14 @@ done
 MIGRATABLE = "migratable XML"
 _WITHOUT_SECRETS = shlex.join(("sed", "s/ passwd='[^']*'//; /<cookie /d"))
 """`--migratable` implies `--security-info`. Passwords are removed before they leave the node."""
+_HOSTNAME = r"""
+name=$(hostname || uname -n)
+case $name in *.*) full=$name ;; *) full=$(hostname -f) ;; esac
+case $full in '' | localhost*) full=$name ;; esac
+printf '%s\n' "$full"
+"""
+HOSTNAME = Probe("hostname", _HOSTNAME)
+"""As `virGetHostname` of libvirt has it: only a name without a dot is looked up."""
 USER = Probe.of("user", "id", "-u", is_quick=True)
 PROCESSES = Probe.of("processes", "ps", "-eo", "pid=,comm=,args=")
 
@@ -136,6 +144,14 @@ def _named_in_files(context: CheckContext) -> Mapping[str, Mapping[str, str]]:
         node: config_names.parse(context.output(node, "domain names").stdout.encode())
         for node in context.nodes
     }
+
+
+@cached_per_context
+def host_names(context: CheckContext) -> Mapping[str, str]:
+    """Return each node's host name, which need not resemble its name in Pacemaker. It is empty if
+    the node has not told it."""
+    lines = {node: context.output(node, HOSTNAME.name).lines for node in context.nodes}
+    return {node: said[0].strip() if said else "" for node, said in lines.items()}
 
 
 @cached_per_context

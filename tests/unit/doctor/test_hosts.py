@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.doctor.checks.network.hosts import further_probes, judge, probes, resolved
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import HOSTNAME
 from backends.model.findings import ProbeResult, State
 from backends.model.impact import Effect
 from backends.model.replace import replace
@@ -175,3 +178,19 @@ def test_a_clock_that_says_nothing_is_unknown() -> None:
 def test_any_answer_of_getent_can_be_read(text: str) -> None:
     for addresses in resolved(ProbeResult(0, text)).values():
         assert all(addresses)
+
+
+@pytest.mark.parametrize(
+    ("own", "canonical", "told"),
+    [
+        ("office", "office.example", "office.example"),
+        ("office.example", "ring2", "office.example"),
+        ("office", "localhost", "office"),
+        ("office", "", "office"),
+    ],
+)
+def test_host_name_is_the_one_that_libvirt_tells(own, canonical, told):
+    hostname = f'hostname() {{ if [ "$1" = -f ]; then echo {canonical}; else echo {own}; fi; }}'
+    assert (
+        subprocess.check_output(["sh", "-c", hostname + HOSTNAME.script], text=True) == f"{told}\n"
+    )

@@ -169,7 +169,7 @@ def test_the_ports_for_the_memory(output: ProbeResult, state: State) -> None:
 def test_ports_are_not_touched_while_something_migrates() -> None:
     cluster = Cluster(migrations=(Migration("web1", "alpha", "bravo", Phase.COPYING),))
     context = make({"*": GOOD}, cluster=cluster)
-    assert not [each for each in probes(context, "alpha") if each.name.startswith("migration port")]
+    assert not [each for each in further_probes(context, "alpha") if "port" in each.name]
     assert found(judge, context, "migration ports") == [
         (State.UNKNOWN, "alpha", None),
         (State.UNKNOWN, "bravo", None),
@@ -177,7 +177,7 @@ def test_ports_are_not_touched_while_something_migrates() -> None:
 
 
 def test_only_the_last_port_is_ever_tried() -> None:
-    tried = [p.script for p in probes(make(), "alpha") if p.name.startswith("migration port")]
+    tried = [p.script for p in further_probes(make(), "alpha")]
     assert tried and all("49215" in script and "49152" not in script for script in tried)
 
 
@@ -203,7 +203,8 @@ def test_another_range_of_ports_is_tried_once_it_is_known(
     context = make({"*": GOOD, "alpha": tried, "bravo": {"libvirt settings": OTHER_RANGE}})
     asked = list(further_probes(context, "alpha"))
     assert [each.name for each in asked] == ["migration port bravo:60063"]
-    assert "/60063" in asked[0].script and not list(further_probes(context, "bravo"))
+    assert "/60063" in asked[0].script
+    assert [each.name for each in further_probes(context, "bravo")] == ["migration port alpha"]
     finding = next(f for f in judge(context) if f.check == "migration ports" and f.node == "alpha")
     assert finding.state is state and seen in finding.seen
     if state is State.WRONG:
@@ -216,12 +217,25 @@ def test_the_ports_of_migration_host_are_tried() -> None:
     assert [each.name for each in further_probes(context, "alpha")] == ["migration port 10.9.0.2"]
 
 
+@pytest.mark.parametrize(
+    ("closed", "state"), [("office.example", State.WRONG), ("bravo", State.OK)]
+)
+def test_ports_are_tried_at_the_host_name_and_not_at_the_name_of_the_node(closed, state):
+    tried = {"migration port office.example": REFUSED, f"migration port {closed}": ProbeResult()}
+    context = make({"*": GOOD, "alpha": tried, "bravo": {"hostname": "office.example\n"}})
+    asked = [each.name for each in (*probes(context, "alpha"), *further_probes(context, "alpha"))]
+    assert asked == ["transport qemu+tcp://bravo/system", "migration port office.example"]
+    finding = next(f for f in judge(context) if f.check == "migration ports" and f.node == "alpha")
+    assert finding.state is state and "of office.example" in finding.seen
+    assert any('migration_host = "bravo"' in line for line in lines(finding)) is (
+        state is State.WRONG
+    )
+
+
 def test_a_closed_port_is_no_firewall() -> None:
     """On this machine nobody waits on the last port, and the kernel itself refuses."""
     own = resource(parameters={"migration_transport": "tcp", "migrateuri": "tcp://127.0.0.1"})
-    (probe,) = (
-        p for p in probes(make(vms=[(vm(), own)]), "alpha") if p.name.startswith("migration")
-    )
+    (probe,) = further_probes(make(vms=[(vm(), own)]), "alpha")
     answer = subprocess.run(["sh", "-c", probe.script], capture_output=True, text=True, check=False)
     assert answer.returncode == 1
     assert "refused" in answer.stderr and "firewall" not in answer.stderr
@@ -230,8 +244,7 @@ def test_a_closed_port_is_no_firewall() -> None:
 def test_with_a_suffix_the_agent_itself_picks_the_port() -> None:
     own = resource(parameters={"migration_transport": "tcp", "migration_network_suffix": "-mig"})
     context = make({"*": {"libvirt settings": OTHER_RANGE}}, vms=[(vm(), own)])
-    assert not list(further_probes(context, "alpha"))
-    assert "migration port bravo-mig" in [each.name for each in probes(context, "alpha")]
+    assert [each.name for each in further_probes(context, "alpha")] == ["migration port bravo-mig"]
 
 
 @pytest.mark.parametrize(
@@ -251,9 +264,7 @@ def test_the_memory_goes_where_the_agent_sends_it(
     own = resource(parameters={"migration_transport": "tcp", **parameters})
     assert memory_host(own, "bravo") == host
     context = make(vms=[(vm(), own)])
-    named = [
-        each.name for each in probes(context, "alpha") if each.name.startswith("migration port")
-    ]
+    named = [each.name for each in further_probes(context, "alpha")]
     assert named == ([f"migration port {host}"] if tried else [])
 
 
@@ -270,12 +281,13 @@ def test_a_tunnelled_migration_needs_no_port() -> None:
         parameters={"migration_transport": "ssh", "migrate_options": "--p2p --tunnelled"}
     )
     context = make({"*": GOOD}, vms=[(vm(), own)])
-    assert not [each for each in probes(context, "alpha") if each.name.startswith("migration port")]
+    assert not [each for each in further_probes(context, "alpha") if "port" in each.name]
 
 
 def test_each_uri_is_asked_once_however_many_vms_take_it() -> None:
     vms = [(replace(vm(), id=f"vm{n}"), resource(f"vm{n}")) for n in range(30)]
-    names = [probe.name for probe in probes(make(vms=vms), "alpha")]
+    context = make(vms=vms)
+    names = [probe.name for probe in (*probes(context, "alpha"), *further_probes(context, "alpha"))]
     assert sorted(names) == ["migration port bravo", "transport qemu+tcp://bravo/system"]
 
 

@@ -17,7 +17,7 @@ from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset
 from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import daemon_of, migration_hosts, restart_of
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import CAPABILITIES, capabilities, unanswered
+from backends.doctor.probes import CAPABILITIES, HOSTNAME, capabilities, host_names, unanswered
 from backends.doctor.uris import (
     host_of,
     memory_host,
@@ -39,7 +39,6 @@ from backends.model.findings import (
 )
 from backends.model.impact import HARMLESS, MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
 
-HOSTNAME = Probe("hostname", "hostname -f || uname -n")
 TOLERATED_S = 2.0
 """With a larger difference, the histories and logs of the nodes cannot be merged."""
 
@@ -82,9 +81,7 @@ def _names(context: CheckContext) -> Mapping[str, tuple[str, ...]]:
 def default_ram_hosts(context: CheckContext) -> Mapping[str, str]:
     """Where each node's libvirt has the RAM sent by default: to `migration_host`, or to the node's
     own host name. Empty if that is not known."""
-    lines = {node: context.output(node, HOSTNAME.name).lines for node in context.nodes}
-    hostnames = {node: said[0].strip() if said else "" for node, said in lines.items()}
-    return {**hostnames, **migration_hosts(context)}
+    return {**host_names(context), **migration_hosts(context)}
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:

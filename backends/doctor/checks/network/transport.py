@@ -16,10 +16,10 @@ from msgspec import Struct
 from backends.analysis.hosts import why_no_libvirt
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network import ssh_keys, sshd
+from backends.doctor.checks.network.hosts import default_ram_hosts
 from backends.doctor.checks.network.listener import (
     SETTINGS,
     daemon_of,
-    migration_hosts,
     settings_of,
     used_transports,
 )
@@ -77,9 +77,6 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from connection_probes(context, node)
     if SSH in used_transports(context):
         yield ssh_keys.PUBLIC_KEYS
-    if not context.cluster.migrations:
-        for host in _memory_hosts(context, node):
-            yield _try_port(host, LAST_PORT)
 
 
 def connection_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -92,13 +89,12 @@ def connection_probe(uri: str) -> Probe:
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    """Try the ports of nodes whose qemu.conf sets another range or another host."""
+    """Try the ports for the RAM, once the targets have told their host names and their ranges."""
     yield from _login_probes(context, node)
     if not context.cluster.migrations:
         for host, memory in _memory_hosts(context, node).items():
             _, last = _range(context, memory)
-            if last != LAST_PORT or host in migration_hosts(context).values():
-                yield _try_port(host, last)
+            yield _try_port(host, last)
 
 
 def _login_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -213,7 +209,7 @@ def _memory_by_target(context: CheckContext) -> dict[str, list[tuple[str, _Memor
         for route, vms in routes(context):
             host = memory_host(route, target)
             if target_decides(route):
-                host = migration_hosts(context).get(target, host)
+                host = default_ram_hosts(context)[target] or host
             if host is not None and not names_port(route):
                 hosts.append((host, _Memory(target, vms, not picks_port(route))))
     return found
@@ -387,15 +383,15 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
         name = _port_name(host, last)
         output, asked = context.output(source, name), name in context.facts[source].outputs
         if _FIREWALL in output.stderr:
-            yield _blocked(source, target, (first, last), _FIREWALL, vms)
+            yield _blocked(context, source, host, memory, _FIREWALL)
         elif output.ok or "refused" in output.stderr:
             # The host itself refused: nothing is waiting on the port now, and no firewall blocks
             # it.
-            reached.append(f"{first}–{last} of {target}")
+            reached.append(f"{first}–{last} of {host}")
         elif asked and not output.answered and not _is_overloaded(context, source):
-            yield _blocked(source, target, (first, last), "no answer", vms)
+            yield _blocked(context, source, host, memory, "no answer")
         elif "No route to host" in output.stderr or "timed out" in output.stderr:
-            yield _blocked(source, target, (first, last), _last_error(output), vms)
+            yield _blocked(context, source, host, memory, _last_error(output))
         else:
             what = f"port {last} of {host}"
             unknown = unanswered(
@@ -411,19 +407,22 @@ def _last_error(output: ProbeResult) -> str:
     return output.stderr.strip().rpartition(": ")[2]
 
 
-def _blocked(
-    source: str, target: str, ports: tuple[int, int], said: str, vms: tuple[str, ...]
-) -> Finding:
-    first, last = ports
+def _blocked(context: CheckContext, source: str, host: str, memory: _Memory, said: str) -> Finding:
+    target = memory.target
+    first, last = _range(context, memory)
+    fixes = _firewall(target, f"{first}-{last}/tcp")
+    if host != target and host == default_ram_hosts(context)[target]:
+        setting = f'migration_host = "{target}" in /etc/libvirt/qemu.conf'
+        fixes += (Fix((f"# or have the RAM sent to the node's name: {setting}",), node=target),)
     return Finding(
         Topic.TRANSPORT,
         "migration ports",
         State.WRONG,
-        f"port {last} of {target}: {cite(said)}",
-        f"the RAM of a VM is sent to a port in {first}–{last} there, and does not arrive",
+        f"port {last} of {host}: {cite(said)}",
+        f"the RAM of a VM is sent to a port in {first}–{last} there, and does not reach {target}",
         source,
-        fixes=_firewall(target, f"{first}-{last}/tcp"),
-        concerns=vms,
+        fixes=fixes,
+        concerns=memory.vms,
         impact=MIGRATION_FAILS,
         paths=(MigrationPath(source, target),),
     )

@@ -18,6 +18,7 @@ from backends.doctor.checks.storage.filesystem_types import LOCAL
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import host_names
 from backends.doctor.resources import Resource as CibResource
 from backends.model.commands.resource_commands import set_meta
 from backends.model.errors import BadAnswer
@@ -256,12 +257,17 @@ def _inside(
 
 
 def _node_named(context: CheckContext, host: str) -> str | None:
-    """The node with this short or full host name; `None` unless there is exactly one."""
+    """The node with this name or host name, short or full; `None` unless there is exactly one."""
     if context.cluster.node(host) is not None:
         return host
-    short = host.partition(".")[0].lower()
-    found = [n.name for n in context.cluster.nodes if n.name.partition(".")[0].lower() == short]
+    told, short = host_names(context), _shorten(host)
+    found = [node for node, name in told.items() if name and _shorten(name) == short]
+    found = found or [node.name for node in context.cluster.nodes if _shorten(node.name) == short]
     return found[0] if len(found) == 1 else None
+
+
+def _shorten(host: str) -> str:
+    return host.partition(".")[0].lower()
 
 
 def _peers_in_cluster(

@@ -303,6 +303,19 @@ def test_the_peer_of_8_is_named_by_the_configuration_or_is_any_node(host, resolv
     assert finding.affects("web", "alpha", "charlie") is not resolved
 
 
+def test_a_peer_is_found_by_a_host_name_that_does_not_resemble_its_node() -> None:
+    config = answer("drbdadm-8.4-dump-xml.xml").replace('"alpha"', '"storage-1"')
+    outputs = {
+        "alpha": {PLACES: places("alpha", BELOW), **eight("proc-drbd-8.4")},
+        "bravo": {PLACES: places("bravo", BELOW), drbd.PROC.name: split("bravo")},
+    }
+    outputs["alpha"]["hostname"] = "storage-1.example\n"
+    outputs["bravo"][drbd.CONFIGURED.name] = config
+    (finding,) = bad(list(suite.judge(context(outputs, DISK))))
+    assert "not connected to alpha" in finding.seen
+    assert not finding.affects("web", "alpha", "charlie")
+
+
 def test_a_peer_of_9_may_have_a_full_host_name() -> None:
     status = answer("drbdsetup-9-status.json").replace('"bravo"', '"alpha.example.org"')
     status = status.replace('"Connected"', '"Connecting"')
