@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Collection
 
 from backends.aio.limits import stretch
@@ -13,7 +12,7 @@ from backends.model.failures import cite
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import span_text
 from backends.model.update import is_update_process
-from backends.operations.checks.census import PROCESSES
+from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.workflows.evacuation.plan import describe_leftovers, list_vms_on
 from backends.operations.workflows.reboot.examination import let_time_pass
@@ -28,7 +27,6 @@ BOOTS_WITHIN_S = 1800.0
 """Servers with much memory need many minutes."""
 _ASK_EVERY_S = 2.0
 _REPORT_EVERY_S = 60.0
-_GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
 
 
 async def read_boot_id(backend: Backend, node: str) -> str | None:
@@ -65,15 +63,20 @@ async def require_empty(backend: Backend, node: str) -> None:
     if not here:
         facts = await backend.collect(node, [PROCESSES])
         output = facts.outputs.get(PROCESSES.name, ProbeResult())
-        if not output.ok or not output.lines:
+        guests = list_guests(facts)
+        if guests is None:
+            # libvirt still knows the guests of Xen, and those that this login cannot see.
+            guests = list_guests(await backend.collect(node, [DOMAINS]))
+        if guests is None or not output.ok:
             why = cite(facts.error or output.said) or "no answer in time"
+            why = "the list may lack guests" if output.ok else why
             raise Refused(
                 f"not known whether a guest runs on {node}: its processes could not be listed"
                 f" ({why})"
             )
         if any(map(is_update_process, output.lines)):
             raise Refused(f"an update is still running on {node}", fix="wait until it has ended")
-        here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
+        here = sorted(guests)
     if here:
         raise Refused(f"still running on {node}: {', '.join(here)}")
     if leftovers := "; ".join(describe_leftovers(backend.cluster, node)):

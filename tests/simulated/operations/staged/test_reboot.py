@@ -13,7 +13,7 @@ from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 from backends.operations.progress import Stage
-from backends.operations.workflows.reboot.boot_id import BOOT_ID, PROCESSES, require_empty
+from backends.operations.workflows.reboot.boot_id import BOOT_ID, DOMAINS, PROCESSES, require_empty
 from backends.operations.workflows.reboot.examination import (
     PASSED_WITHIN_S,
     examine_after_resync,
@@ -106,14 +106,26 @@ async def test_node_without_a_boot_id_is_not_rebooted(backend, journal):
         (NO_ANSWER, "not known"),
         (ProbeResult(0), "not known"),
         (ProbeResult(1, "1 systemd /sbin/init"), "not known"),
-        (ProbeResult(0, "9 qemu-kvm qemu-kvm -name guest=scratch,debug"), "scratch"),
+        (ProbeResult(0, "1 init\n9 qemu-kvm qemu-kvm -name guest=scratch,debug"), "scratch"),
+        (ProbeResult(0, "900 -bash"), "not known"),
+        (ProbeResult(0, "1 init\n800 /usr/sbin/xenstored"), "not known"),
     ],
 )
 async def test_only_a_whole_list_of_processes_proves_a_node_empty(backend, answer, reason):
     backend.show(partial(replace, vms=(), resources=()))
     backend.answers["alpha", PROCESSES.name] = answer
+    backend.answers["alpha", DOMAINS.name] = NO_ANSWER
     with pytest.raises(Refused, match=reason):
         await require_empty(backend, "alpha")
+
+
+async def test_libvirt_decides_if_the_login_sees_only_its_own_processes(backend):
+    backend.show(partial(replace, vms=(), resources=()))
+    backend.answers["alpha", PROCESSES.name] = ProbeResult(0, "900 -bash")
+    with pytest.raises(Refused, match="web1"):
+        await require_empty(backend, "alpha")
+    backend.answers["alpha", DOMAINS.name] = ProbeResult(0)
+    await require_empty(backend, "alpha")
 
 
 async def test_node_is_not_empty_while_pacemaker_has_a_vm_there(backend):
