@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
 from backends.backend import Backend
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Cluster
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.plan import Unchecked
 
@@ -60,6 +60,15 @@ async def take_quick_census(backend: Backend, nodes: Iterable[str]) -> Census:
         return Census(told, {})
     rest = await take_census(backend, (node for node in names if node not in told))
     return Census({**told, **rest.domains}, rest.gaps)
+
+
+def may_include(guests: Collection[str], vm: VM, cluster: Cluster) -> bool:
+    """Return whether this VM's guest may be one of these. Without the name of its domain, it may be
+    any guest of no other VM."""
+    if vm.domain is not None:
+        return vm.domain in guests
+    of_others = {each.domain for each in cluster.vms if each.id != vm.id}
+    return any(name not in of_others for name in guests)
 
 
 def _is_late(facts: Facts) -> bool:

@@ -11,7 +11,7 @@ import asyncio
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.model.cluster import LOST, VM, NodeKind
-from backends.operations.checks.census import PROCESSES, list_guests
+from backends.operations.checks.census import PROCESSES, list_guests, may_include
 from backends.operations.checks.definitions import file_probe, lacks_file
 
 _WITHIN_S = 5.0
@@ -45,10 +45,5 @@ async def _hides_guest(backend: Backend, node: str, vm: VM, path: str) -> bool:
         return False  # Pacemaker's probe stands: a silent node must not keep a dead guest down.
     if not lacks_file(facts):
         return False
-    if (guests := list_guests(facts)) is None:
-        return True
-    if vm.domain is not None:
-        return vm.domain in guests
-    # The name is read from that very file, so any guest of no other VM may be this one.
-    of_others = {each.domain for each in backend.cluster.vms if each.id != vm.id}
-    return any(name not in of_others for name in guests)
+    guests = list_guests(facts)
+    return guests is None or may_include(guests, vm, backend.cluster)

@@ -22,6 +22,7 @@ from backends.operations.progress import Progress
 from backends.operations.supervising.rescue.absence import PROCESSES, is_absent, nodes_in_doubt
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from support.core import clusters
 from support.operations.acts import clear, confirm, end_standby, move, planned_move, rescue
 from support.operations.scene import boots, configured, left_behind, place, rebooted, running_on
 from support.waiting import until
@@ -241,8 +242,18 @@ async def test_guest_counts_as_absent_from_unprobed_node_only_with_proof(
 )
 def test_incomplete_process_list_proves_nothing(processes: str, absent: bool) -> None:
     facts = Facts("alpha", {PROCESSES.name: ProbeResult(0, processes)})
-    assert is_absent(facts, VM) is absent
-    assert not is_absent(Facts("alpha", error="no route to host"), VM)
+    guest = clusters.vm(VM)
+    cluster = clusters.make_cluster(guest)
+    assert is_absent(facts, guest, cluster) is absent
+    assert not is_absent(Facts("alpha", error="no route to host"), guest, cluster)
+
+
+@pytest.mark.parametrize(("running", "absent"), [("shop", False), ("web2", True)])
+def test_guest_whose_name_is_not_known_may_be_any_of_no_other_vm(running, absent):
+    processes = f"1 /sbin/init\n900 qemu-system-x86_64 -name guest={running},debug-threads=on"
+    facts = Facts("alpha", {PROCESSES.name: ProbeResult(0, processes)})
+    guest = replace(clusters.vm(VM), domain=None)
+    assert is_absent(facts, guest, clusters.make_cluster(guest, clusters.vm("web2"))) is absent
 
 
 async def test_an_abort_that_pacemaker_would_undo_at_once_is_refused(

@@ -13,10 +13,10 @@ from collections.abc import Collection
 
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model.cluster import LOST, VM, Cluster, Fencing, Node
+from backends.model.cluster import LOST, VM, Cluster, Fencing, Node, VMState
 from backends.model.fencings import list_new_fencings
 from backends.model.findings import Facts
-from backends.operations.checks.census import PROCESSES, list_guests
+from backends.operations.checks.census import PROCESSES, list_guests, may_include
 
 _LISTED_WITHIN_S = 2.0
 """About as long as the second probe takes, which a quick answer saves."""
@@ -41,8 +41,8 @@ async def nodes_in_doubt(
         if not _was_fenced(cluster, name, intent, fenced_before)
     ]
     answers = await asyncio.gather(*(backend.collect(name, [PROCESSES]) for name in unseen))
-    domain = (vm.domain if vm is not None else None) or intent.vm
-    return tuple(facts.node for facts in answers if not is_absent(facts, domain))
+    sought = vm or VM(intent.vm, VMState.UNKNOWN)
+    return tuple(facts.node for facts in answers if not is_absent(facts, sought, cluster))
 
 
 def _list_possible_nodes(intent: RescueIntent) -> frozenset[str]:
@@ -86,10 +86,10 @@ def _is_history_erased(cluster: Cluster, node: str, intent: RescueIntent) -> boo
     return had_history and vm is not None and not any(op.node == node for op in vm.history)
 
 
-def is_absent(facts: Facts, domain: str) -> bool:
-    """Return whether the node lists all its processes, and none of them runs this domain."""
+def is_absent(facts: Facts, vm: VM, cluster: Cluster) -> bool:
+    """Return whether the node lists all its processes, and none of them may be this guest."""
     guests = list_guests(facts)
-    return guests is not None and domain not in guests
+    return guests is not None and not may_include(guests, vm, cluster)
 
 
 async def is_absent_everywhere(backend: Backend, vm: VM) -> bool:
@@ -102,7 +102,7 @@ async def is_absent_everywhere(backend: Backend, vm: VM) -> bool:
             answers = await asyncio.gather(*(backend.collect(n.name, [PROCESSES]) for n in nodes))
     except TimeoutError:
         return False
-    return all(is_absent(facts, vm.domain) for facts in answers)
+    return all(is_absent(facts, vm, backend.cluster) for facts in answers)
 
 
 def list_past_fencings(cluster: Cluster) -> frozenset[Fencing]:
@@ -115,4 +115,4 @@ async def has_died(backend: Backend, vm: VM) -> bool:
     active. If there is no such node, check every node that is up."""
     up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
     facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
-    return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())
+    return bool(facts) and all(is_absent(each, vm, backend.cluster) for each in facts.values())

@@ -77,7 +77,7 @@ async def test_history_stays_if_the_guest_is_back_just_before_the_deletion(
 async def test_history_stays_if_the_name_of_the_domain_is_not_known(backend, context, guest):
     guest.domain = "shop"
     backend.show(lambda now: with_vm(now, domain=None))
-    with pytest.raises(WorkflowFailed, match="fence alpha"):
+    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
         await recover(context)
     assert is_held_on_alpha(backend)
 

@@ -136,6 +136,13 @@ async def test_node_outside_the_cluster_is_asked_for_its_guests(backend):
     assert (await survey_nodes(backend)).guests["web2"] == "bravo"
 
 
+async def test_guest_of_a_vm_without_a_known_name_is_not_one_without_a_resource(backend):
+    backend.world.guest("web2").domain = "shop"
+    backend.show(lambda now: with_vm(now, "web2", domain=None))
+    survey = await survey_nodes(backend)
+    assert survey.guests["web2"] == "bravo" and not survey.other_guests
+
+
 async def test_storage_stays_under_a_guest_that_has_survived_its_stop(backend, context):
     backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web2\n")
     with pytest.raises(WorkflowFailed, match="web2 still runs on bravo"):

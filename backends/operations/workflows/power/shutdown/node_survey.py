@@ -106,9 +106,13 @@ def _sort_guests(
         if not _is_complete(facts):
             obstacles.append(_describe_silence(facts))
             continue
+        unnamed = [vm.id for vm in cluster.vms if vm.domain is None and node in vm.nodes]
         for domain in sorted(list_guests(facts) or ()):
             if domain in vm_by_domain:
                 guests[vm_by_domain[domain]] = node
+            elif unnamed:
+                # It may belong to one of them, and would then be started twice afterwards.
+                guests |= dict.fromkeys(unnamed, node)
             else:
                 text = f"{domain} runs on {node} without a resource"
                 obstacles.append(Obstacle(Kind.GUEST_WITHOUT_RESOURCE, text, (domain,), (node,)))
