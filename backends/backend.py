@@ -323,23 +323,24 @@ class Backend(ABC):
         return self._states.read()
 
     async def settled(self, *, within_s: float = 2.0) -> Cluster:
-        """The state once every node's libvirt has answered or failed. After `within_s`, the newest
-        state, which gives this as the reason on each node whose libvirt has not."""
+        """The state once all that follows the first one has come or failed: the names of the
+        domains, the signs of life, and every node's libvirt. After `within_s`, the newest state, in
+        which the rest counts as not known."""
         within_s = self.limit_s(within_s)
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 async for cluster in self.states():
                     is_asking = any(each.life is Life.NOT_ASKED for each in cluster.records)
-                    is_asking = is_asking or _is_power_undecided(cluster)
+                    is_asking = is_asking or cluster.awaits_names or _is_power_undecided(cluster)
                     if not is_asking and not any(map(_expected, cluster.nodes)):
                         return cluster
         reason = f"it has not answered within {within_s:g} s"
         nodes = tuple(_with_reason(node, reason) for node in self.cluster.nodes)
-        return replace(self.cluster, nodes=nodes)
+        return replace(self.cluster, nodes=nodes, awaits_names=False)
 
     async def with_domains(self) -> Cluster:
         """The state once the names of the VMs' domains and the signs of life of other operations
-        were read, or could not be."""
+        were read, or could not be. Unlike `settled`, it does not wait for libvirt."""
         return self.cluster
 
     async def wait_for_answer(self, *, within_s: float = 10.0) -> Cluster:

@@ -328,6 +328,9 @@ class VM(msgspec.Struct, frozen=True):
     Pacemaker has recorded. Otherwise empty."""
     missing: bool = False
     """Whether libvirt on its node answers, and does not have its guest."""
+    is_unidentified: bool = False
+    """Whether libvirt on its node answers, but it is not known which domain is its guest. Its
+    state is then only Pacemaker's."""
     stickiness: int | None = None
     """Its `resource-stickiness`; in a group, that of all members."""
     is_stuck: bool = False
@@ -481,6 +484,8 @@ class Cluster:
     shutdown: Shutdown = NO_SHUTDOWN
     power_runs: tuple[str, ...] | None = ()
     """Those of `POWER_RUNS` that have a heartbeat; `None` until a node has been asked."""
+    awaits_names: bool = False
+    """Whether names of the VMs' domains are still being read from their config files."""
     stale: tuple[StaleSource, ...] = ()
     history_position: HistoryPosition | None = None
     """Where in the history a past state is; `None` for the present."""

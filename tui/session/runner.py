@@ -417,6 +417,7 @@ class ActionRunner:
 
     async def _finish_in_order(self, entries: list[tuple[RunningAction, JournalEntry]]) -> None:
         """One after the other: a rescue before the move that it ends, whole nodes last."""
+        await self.backend.with_domains()
         for action, entry in entries:
             await self._run(action, partial(resume, self.backend, entry))
 

@@ -111,7 +111,7 @@ class HealthAssessor:
             problems = chain.from_iterable(self._resources(cluster, known, faults))
             self._of_resources = (
                 known,
-                (*problems, *confined_by_bans(cluster, cluster.vms)),
+                (*problems, *confined_by_bans(cluster, cluster.vms), *_of_unidentified(cluster)),
             )
         found = list(self._all(cluster, known, faults))
         power = observe_power(cluster, self._health.power)
@@ -450,6 +450,18 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     for constraint in left_over(vm):
         text = f"a move or a ban has left {constraint.id} on {vm.id}"
         yield Problem(Grade.NOTE, ProblemKind.CONSTRAINT, text, vm.id)
+
+
+def _of_unidentified(cluster: Cluster) -> Iterator[Problem]:
+    """Pacemaker calls a paused guest running too, and only libvirt tells them apart."""
+    if cluster.awaits_names:
+        return
+    for vm in cluster.vms:
+        if vm.is_unidentified and vm.state is VMState.RUNNING:
+            text = f"not known whether {vm.id} runs: the name of its domain could not be read"
+            look = Step("check its config file", shlex.join(("vmferry", "doctor", "--vm", vm.id)))
+            steps, fault = (look,), "names of domains"
+            yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=fault, steps=steps)
 
 
 def _of_other_failures(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,9 +22,9 @@ from backends.clusters.live.sightings import Sightings
 from backends.clusters.live.signs import Signs
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
-from backends.clusters.ssh import HostPool, Login
+from backends.clusters.ssh import Host, HostPool, Login
 from backends.model.access import Access
-from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
+from backends.model.cluster import LOST, Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import ClusterStopped, Refused, Unreachable, VmferryError, is_denial
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.record import Life
@@ -51,6 +51,10 @@ LONGEST_REST_S = 0.15
 LISTENS_AFTER_S = 0.5
 """The watch for changes starts at most about this long after `open`. It prints the CIB's version
 first, which reveals any change that came before."""
+NAMES_WITHIN_S = 12.0
+"""Enough for a mount that hangs on the queried node, and then for the other nodes' answers."""
+_WHILE_STOPPED_S = 2.0
+"""The same while Pacemaker runs nowhere, when some nodes are usually off."""
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
 _GONE_S = 0.1
 """A one-off query closes the backend within this time after its answer."""
@@ -77,13 +81,16 @@ class LiveBackend(Backend):
         self._connect()
         self._following: dict[str, asyncio.Task[None]] = {}
         self._progress: dict[str, Progress] = {}
-        self._configured: Sequence[VMResource] | None = None
-        """The VMs whose files were last looked up."""
+        self._configured: Sequence[VMResource] = ()
         self._names: dict[str, str] = {}
+        """Empty for a file that was asked for in vain."""
         self._file_titles: dict[str, str] = {}
         self._file_backings: dict[str, domains.Backing] = {}
         """By the path of the domain's XML file, as `_names` is."""
-        self._naming: asyncio.Task[None] | None = None
+        self._unnamed: dict[str, str] = {}
+        """The file of each VM whose domain's name was not found in it so far."""
+        self._asked: set[tuple[str, str | None]] = set()
+        """The files that were asked for, each with the node on which its VM ran then."""
         self._domains: dict[str, str] = {}
         self._titles: dict[str, str] = {}
         self._backings: dict[str, domains.Backing] = {}
@@ -311,10 +318,15 @@ class LiveBackend(Backend):
         return await self._questions.collect(node, probes, libvirt_hangs=hangs)
 
     async def with_domains(self) -> Cluster:
-        if (self.cluster.shutdown or self.accepts_stopped) and self._silence is not None:
-            return self.cluster  # both are asked of a node that runs Pacemaker
-        if self._naming is not None:
-            await asyncio.wait([self._naming])
+        is_stopped = (self.cluster.shutdown or self.accepts_stopped) and self._silence is not None
+        within_s = _WHILE_STOPPED_S if is_stopped else NAMES_WITHIN_S
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self.limit_s(within_s)):
+                async for cluster in self.states():
+                    if not cluster.awaits_names:
+                        break
+        if is_stopped:
+            return self.cluster  # Only a node that runs Pacemaker has the signs of life.
         async for cluster in self.states():
             if all(record.life is not Life.NOT_ASKED for record in cluster.records):
                 break
@@ -362,7 +374,9 @@ class LiveBackend(Backend):
             if node.kind is not NodeKind.GUEST:
                 self._watch(node.name)
         if reading.cib.vms is not self._configured:
-            self._look_up_files(reading.cib.vms)
+            self._configured = reading.cib.vms
+            self._assign_files_to_vms()
+        self._look_up_files(reading.cluster)
         self._follow(self._pacemaker)
         for name in affected_nodes(before, self._pacemaker) & set(self._watchers):
             self._watchers[name].wake()
@@ -373,28 +387,49 @@ class LiveBackend(Backend):
         self._silence = StaleSource("pacemaker", error.where, since, error.what, late)
         self._publish()
 
-    def _look_up_files(self, vms: Sequence[VMResource]) -> None:
-        self._configured = vms
-        files = {vm.config for vm in vms if vm.config} - set(self._names)
-        if files:
-            self._names.update(dict.fromkeys(files, ""))
-            self._naming = asyncio.create_task(self._ask_names(sorted(files)))
-            self._tasks.append(self._naming)
-        self._assign_files_to_vms()
+    def _look_up_files(self, cluster: Cluster) -> None:
+        """Ask for the files that are new. Ask for a missing one again when its VM has started or
+        moved, since it may be on a file system that was not mounted."""
+        places = {
+            (file, vm.node if (vm := cluster.vm(name)) else None)
+            for name, file in self._unnamed.items()
+        }
+        if due := places - self._asked:
+            self._asked |= due
+            self._tasks.append(asyncio.create_task(self._ask_names(due)))
 
-    async def _ask_names(self, files: Sequence[str]) -> None:
+    async def _ask_names(self, due: set[tuple[str, str | None]]) -> None:
+        """Ask the queried node, and then the others for what it lacks, as it may in standby."""
+        files, first = sorted({file for file, _ in due}), None
+        with suppress(VmferryError):
+            if self._silence is None:
+                first = self._pacemaker_watcher.host
+            else:
+                first = await self._host_pool.first_reachable()
+        has_answered = first is not None and await self._read_files(first, files)
+        if lacking := [file for file in files if not self._names.get(file)]:
+            nodes = [node for node in self.cluster.nodes if node.kind is not NodeKind.GUEST]
+            if self._silence is None:
+                nodes = [node for node in nodes if node.state not in LOST]
+            others = {self._host_pool.host(node.name) for node in nodes} - {first}
+            await asyncio.gather(*(self._read_files(host, lacking) for host in others))
+            self._names = dict.fromkeys(lacking, "") | self._names
+            self._publish()
+        if not has_answered:
+            self._asked -= due  # so that the next state causes another attempt
+
+    async def _read_files(self, host: Host, files: Sequence[str]) -> bool:
+        """Publish what these files on a node say. Return whether the node has answered."""
         try:
-            answer = await search_configs(await self._pacemaker_watcher.active_host(), files)
+            answer = await search_configs(host, files)
         except VmferryError:
-            for file in files:
-                self._names.pop(file, None)
-            self._configured = None  # so that the next state causes another attempt
-            return
+            return False
         self._names.update(domains.parse(answer))
         self._file_titles.update(domains.parse_titles(answer))
         self._file_backings.update(domains.parse_backings(answer))
         self._assign_files_to_vms()
         self._publish()
+        return True
 
     def _follow(self, cluster: Cluster) -> None:
         """Keep one task for each migration under way, from its first appearance to its end."""
@@ -421,8 +456,13 @@ class LiveBackend(Backend):
 
     def _assign_files_to_vms(self) -> None:
         """Look up what is known of each VM's file here, and not at each of the many merges."""
-        vms, files = self._pacemaker_watcher.reading.cib.vms, self._file_backings
-        self._domains = domains.by_vm(vms, self._names)
+        vms, files = self._configured, self._file_backings
+        orphans = {vm.id for vm in self._pacemaker_watcher.reading.cluster.vms if vm.orphan}
+        kept = {vm: name for vm, name in self._domains.items() if vm in orphans}
+        self._domains = kept | domains.by_vm(vms, self._names)
+        self._unnamed = {
+            vm.id: vm.config for vm in vms if vm.config and not self._names.get(vm.config)
+        }
         self._backings = {vm.id: files[vm.config] for vm in vms if vm.config in files}
         titles = self._file_titles
         self._titles = {vm.id: titles[vm.config] for vm in vms if vm.config in titles}
@@ -460,6 +500,8 @@ class LiveBackend(Backend):
         )
         cluster = self._signs.add_to(self._sightings.add_to(cluster, views, before))
         queried_node = self._pacemaker_watcher.reading.host
-        self._states.publish(replace(cluster, queried_node=queried_node, taken_at=time.time()))
+        awaits_names = any(file not in self._names for file in self._unnamed.values())
+        cluster = replace(cluster, queried_node=queried_node, awaits_names=awaits_names)
+        self._states.publish(replace(cluster, taken_at=time.time()))
         rest_s = min(REST_FACTOR * (time.monotonic() - began), LONGEST_REST_S)
         self._rested_at = asyncio.get_running_loop().time() + rest_s

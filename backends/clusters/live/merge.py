@@ -306,7 +306,7 @@ def _add_domain_facts(
         gone = vm.state is VMState.RUNNING and name is not None
         missing = gone or (vm.state in (VMState.FAILED, VMState.BLOCKED) and name is not None)
         state = VMState.UNKNOWN if gone else vm.state
-        return replace(vm, domain=name, state=state, missing=missing)
+        return replace(vm, domain=name, state=state, missing=missing, is_unidentified=name is None)
     state = _merge_state(vm, domain)
     return replace(
         vm,

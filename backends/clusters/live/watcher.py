@@ -372,7 +372,10 @@ class PacemakerWatcher:
         self._reads += 1
         self._has_no_read.clear()
         try:
-            return await fetch_state(host, self._agents, self._reading)
+            reading = await fetch_state(host, self._agents, self._reading)
+            if host is self._host and reading.host != self.reading.host:
+                return replace(reading, host=self.reading.host)  # the node's name, not the host's
+            return reading
         finally:
             self._reads -= 1
             if not self._reads:

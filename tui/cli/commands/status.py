@@ -213,10 +213,11 @@ def _vm_row(vm: VM, mobility: Mobility, *, moves: bool) -> tuple[Cell, ...]:
     notes = list(_notes(vm))
     if not moves and mobility.kind is MobilityKind.REBOOT:
         notes.append("a move reboots it")
+    state = VMState.UNKNOWN if vm.is_unidentified and vm.state is VMState.RUNNING else vm.state
     return (
         Cell(vm.id),
         Cell(vm.node or "–"),
-        Cell(vm.state.value, _VM_TONE.get(vm.state, Tone.WARNING)),
+        Cell(state.value, _VM_TONE.get(state, Tone.WARNING)),
         Cell(str(vm.vcpus or UNKNOWN), right=True),
         Cell(bytes_text(vm.memory_bytes), right=True),
         Cell(percent_text(vm.cpu_percent), right=True),
@@ -242,6 +243,8 @@ def _notes(vm: VM) -> Iterator[str]:
         yield f"on {in_words_where(vm)}"
     if vm.domain and vm.domain != vm.id:
         yield f"domain {vm.domain}"
+    if vm.is_unidentified:
+        yield "domain not known"
     for constraint in vm.constraints:
         yield f"constraint {constraint.id}"
 
