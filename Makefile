@@ -29,7 +29,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
-	@echo 'make test         the tests that need no cluster and no root; THOROUGH=1'
+	@echo 'make test         the quick tests; THOROUGH=1: all that need no cluster and no root'
 	@echo 'make test-simulation  every operation, disturbed at every moment; SEEDS=1-1000, REPLAY='
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
@@ -63,7 +63,7 @@ demo: $(STAMP)
 # A tenth of the tests takes most of the time: those of whole commands and of the board.
 ALL_TESTS   := unit simulated simulation contract
 QUICK_TESTS := unit contract simulated/operations/staged simulated/tui/test_move.py \
-  simulation/test_simulation.py
+  simulated/test_commands_and_views.py simulation/test_simulation.py
 
 # These tests hardly wait, and each worker imports them all: one for each core is enough.
 test: JOBS = $(shell nproc)
@@ -139,7 +139,7 @@ check: $(STAMP)
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 	$(BIN)/shellcheck requirements/install requirements/update packaging/launcher packaging/build-libvirt \
-	  packaging/vmferry-ups
+	  packaging/vmferry-ups .ci/run
 	PYTHONPATH=tests $(BIN)/python -m support.shell
 
 format: $(STAMP)

@@ -22,4 +22,4 @@ jobs:
         with:
           persist-credentials: false
       - run: make check
-      - run: make test
+      - run: make test THOROUGH=1

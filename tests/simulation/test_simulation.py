@@ -155,7 +155,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "279 recover guest-off@3 source-stops-services@5",
         "347 migrate-long copy-times-out@4 source-leaves@8 guest-off@9",
         "0 recover guest-off@3 source-leaves@5 replica-lures@6",
-    ],
+    ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:
     """Moments shift when vmferry changes, so a late disturbance may no longer come."""
@@ -200,7 +200,7 @@ def test_each_disturbance_has_its_moments() -> None:
     assert set(DISTURBANCES) - fitting == set()
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", sized([1, 2, 3, 4], quick=[1]))
 def test_a_case_gives_the_same_trace_in_another_process(seed: int) -> None:
     result = seeded(seed)
     replay = subprocess.run(
