@@ -20,6 +20,15 @@ RUNNING = pytest.StashKey[Lab]()
 LAB_FILES = pytest.StashKey[set[Path]]()
 REBUILT = "the lab was built anew"
 
+LONG_FILES = frozenset(
+    {
+        *("test_battery.py", "test_partition.py", "test_power_cut.py"),
+        *("test_real_guests.py", "test_rolling_reboot.py"),
+    }
+)
+"""Their tests boot nodes or guests, so each counts as `LONG_WEIGHT` others."""
+LONG_WEIGHT = 6
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
@@ -86,12 +95,14 @@ def settle(lab: Lab, item: pytest.Item) -> None:
     inquest.begin_test(lab.base, item.nodeid)
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_collection_modifyitems(
+    config: pytest.Config, items: list[pytest.Item]
+) -> Generator[None, None, None]:
     """Mark the tests that use the lab; leave out without root what needs it.
 
-    Files with such tests come first, those with many before the others: they take longest, and one
-    that is begun last would keep all other workers waiting.
+    Files with such tests come first, the longest before the others: a long one that is begun last
+    would keep all other workers waiting.
     """
     for item in items:
         uses_lab = FIXTURES.intersection(getattr(item, "fixturenames", ()))
@@ -100,9 +111,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         needs_root = item.get_closest_marker("lab") or item.get_closest_marker("root")
         if needs_root and os.geteuid():
             item.add_marker(pytest.mark.skip(reason=REASON))
-    on_the_lab = Counter(item.path for item in items if item.get_closest_marker("lab"))
-    items.sort(key=lambda item: -on_the_lab[item.path])
-    config.stash[LAB_FILES] = set(on_the_lab)
+    yield  # `-m` and `-k` deselect here.
+    weights: Counter[Path] = Counter()
+    for item in items:
+        if item.get_closest_marker("lab"):
+            weights[item.path] += LONG_WEIGHT if item.path.name in LONG_FILES else 1
+    items.sort(key=lambda item: -weights[item.path])
+    config.stash[LAB_FILES] = set(weights)
 
 
 @pytest.hookimpl(trylast=True)

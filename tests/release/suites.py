@@ -4,6 +4,7 @@ SUITES = {
     "days": "test-lab SUITE=days",
     "comparison": "test-lab SUITE=comparison",
     "dist": "test-lab SUITE=dist",
+    "install": "test-lab SUITE=install RELEASE=trixie JOBS=1",
     "machines": "test-machines",
     "stacks": "test-lab SUITE=stacks",
     "guests": "test-lab SUITE=guests",
@@ -23,7 +24,7 @@ SUITES = {
     "profiles": "test-lab SUITE=profiles",
     "scheduler": "test-lab SUITE=scheduler",
     "usual-sid": "test-lab SUITE=usual RELEASE=sid",
-    "search": "test-search SEEDS=4-10",
+    "search": "test-search SEEDS=1-10",
     "simulation": "test-simulation SIMULATION=--every=7",
     "simulation-seeds": "test-simulation SEEDS=201-1000",
 }
