@@ -23,7 +23,7 @@ REBUILT = "the lab was built anew"
 LONG_FILES = frozenset(
     {
         *("test_battery.py", "test_partition.py", "test_power_cut.py"),
-        *("test_real_guests.py", "test_rolling_reboot.py"),
+        *("test_main_days.py", "test_real_guests.py", "test_rolling_reboot.py"),
     }
 )
 """Their tests boot nodes or guests, so each counts as `LONG_WEIGHT` others."""
