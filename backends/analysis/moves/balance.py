@@ -140,7 +140,7 @@ def balance(
     targets = _Descent(cluster, candidates, pages).run()
     if not find_waiting(cluster, targets):
         return targets
-    return {vm: targets[vm] for wave in order_that_fits(cluster, targets) or () for vm in wave}
+    return order_that_fits(cluster, targets) or {}
 
 
 def find_waiting(cluster: Cluster, targets: Mapping[str, str]) -> frozenset[str]:

@@ -6,8 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from backends.aio.race import cancel
-from backends.analysis.constraints import is_in_force
-from backends.model.cluster import Cluster, ConstraintKind
+from backends.analysis.moves.homes import find_vms_away
 from backends.model.errors import Refused
 from backends.model.overview import Fate, Row
 from backends.model.plan import Verdict
@@ -38,17 +37,15 @@ async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
     try:
         context = await with_report(context, awaits_jobs=True)
         cluster, node = context.backend.cluster, former.node
-        returns = await plan_returns(context, _list_homes(cluster, node, former.away))
+        returns = await plan_returns(context, dict.fromkeys(former.away, node))
         await sampling
     finally:
         await cancel(sampling)
-    verdicts, staying = returns.verdicts, dict(returns.staying)
-    for vm, ban in _find_bans(cluster, node, former.away).items():
-        staying[vm] = f"{ban} bans it from {node}"
+    verdicts, staying = returns.verdicts, {vm: each.why for vm, each in returns.staying.items()}
     if not verdicts:
         reasons = "".join(f". {vm} stays ({why})" for vm, why in staying.items())
         what = f"no VM can move back to {node} any more{reasons}"
-        if returns.has_faults:
+        if any(each.is_fault for each in returns.staying.values()):
             raise Refused(what)
         former.require_complete()
         raise NothingReturns(what)
@@ -65,26 +62,7 @@ async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
 
 async def find_returns(context: Context, node: str, vms: Sequence[str]) -> dict[str, Verdict]:
     """Return the verdicts of those VMs that can migrate back live, and fit together."""
-    homes = _list_homes(context.backend.cluster, node, vms)
-    if not homes:
+    homes = dict.fromkeys(vms, node)
+    if not find_vms_away(context.backend.cluster, homes):
         return {}
     return (await plan_returns(await with_report(context), homes)).verdicts
-
-
-def _find_bans(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
-    """Return the id of the unexpired ban from this node for each of these VMs that has one. A
-    failback does not lift bans."""
-    bans = {}
-    for vm in filter(None, map(cluster.vm, vms)):
-        for each in vm.constraints:
-            if each.kind is ConstraintKind.BAN and each.node == node and is_in_force(cluster, each):
-                bans[vm.id] = each.id
-    return bans
-
-
-def _list_homes(cluster: Cluster, node: str, vms: Sequence[str]) -> dict[str, str]:
-    """Return the targets of a failback: `node` for each of these VMs that runs elsewhere, and is
-    not banned from it."""
-    bans = _find_bans(cluster, node, vms)
-    known = filter(None, map(cluster.vm, vms))
-    return {vm.id: node for vm in known if vm.node not in (None, node) and vm.id not in bans}

@@ -24,10 +24,18 @@ class Leaving(Strict):
     why: str | None
 
 
+class NotBack(Strict):
+    vm: str
+    home: str
+    why: str
+
+
 class Turn(Strict):
     node: str
     vms: list[Leaving]
     shut_down: list[str]
+    back_by_themselves: list[str]
+    not_back: list[NotBack]
     warnings: list[str]
 
 
@@ -57,6 +65,7 @@ class _End(Strict):
     schema: Literal[1]
     finished: bool
     nodes: list[NodeLine]
+    not_back: list[NotBack]
 
 
 class Done(_End, tag="done", tag_field="event"):

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 
 import pytest
 
-from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.generator import remember_migration
-from backends.clusters.simulated.state import GiB, MiB
+from backends.clusters.simulated.state import MiB
 from backends.doctor import examine
 from backends.journal.store import Journal
 from backends.model.findings import Finding, Report, State, Topic
@@ -21,11 +20,11 @@ from backends.operations.progress import Stage
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.returns import plan_returns
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
-from backends.operations.workflows.reboot.proposal import propose_reboot
-from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
-from support.operations.acts import continue_reboot, go_on, move, rolling_reboot
-from support.operations.scene import boots, configured, left_behind, living, place, rebooted
+from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
+from support.operations.acts import continue_reboot, go_on, rolling_reboot
+from support.operations.scene import boots, configured, living, place, rebooted
 from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
@@ -60,34 +59,32 @@ async def until_charlie_is_back(backend: SimulatedBackend, journal: Journal) -> 
     await carry_out(rolling_reboot, backend, plan, journal)
 
 
-async def test_two_vms_on_full_nodes_change_places_by_a_third(
+async def test_two_vms_on_full_nodes_do_not_change_places(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    targets = []
-
-    async def carry(moves: Sequence[Move]) -> None:
-        for each in moves:
-            targets.append(each.node)
-            await carry_out(move, backend, each.vm, each.node, journal)
-
-    homes, guests = {VM: "alpha", "db-replica": "charlie"}, boots(backend)
+    homes = {VM: "alpha", "db-replica": "charlie"}
     await fill(backend, "alpha", "charlie")
-    await carry_out(ReturnOfVMs(backend, homes, (), Report(()), carry).run)
-    assert len(targets) == 3 and targets[0] == "bravo"
-    assert {vm: place(backend, vm) for vm in homes} == homes
-    assert (rebooted(backend, guests), left_behind(backend)) == (set(), [])
+    returns = await plan_returns(Context(backend, journal), homes)
+    assert not returns.verdicts and returns.staying.keys() == homes.keys()
 
 
+@pytest.mark.parametrize("is_restarted", [False, True])
 async def test_no_vm_returns_to_a_node_that_came_back_with_too_little_memory(
-    backend: SimulatedBackend, journal: Journal
+    backend: SimulatedBackend, journal: Journal, is_restarted: bool
 ) -> None:
-    await until_charlie_is_back(backend, journal)
+    backend.world.guest(VM).allow_migrate = not is_restarted
+    backend.world.state.touch(backend.world.guest(VM))
+    await backend.refresh()
+    plan = await plan_rolling_reboot(backend, ["charlie"], pauses=[Pause.AFTER], restarted=[VM])
+    await carry_out(rolling_reboot, backend, plan, journal)
     await fill(backend, "charlie")
-    assert "too little free memory" in str(await failure_of(go_on(backend, journal)))
-    assert place(backend, VM) != "charlie"
-    backend.world.state.hosts["charlie"].memory_bytes += GiB
-    await go_on(backend, journal)
-    assert place(backend, VM) == "charlie"
+    why, guests = "(charlie has no memory left for it)", boots(backend)
+    rest = await propose_rest(Context(backend, journal))
+    assert f"{VM} will not return to charlie {why}" in rest.briefing.warnings
+    assert not rest.stakes.stopped
+    reports = await carry_out(continue_reboot, backend, journal)
+    assert reports[-1].text == f"1 node done; now on different nodes: {VM} {why}"
+    assert place(backend, VM) != "charlie" and not rebooted(backend, guests)
 
 
 async def test_no_vm_returns_if_that_restarts_another(
@@ -98,7 +95,8 @@ async def test_no_vm_returns_if_that_restarts_another(
     other = next(guest for guest in there if guest.id != VM)
     other.colocated_with, other.allow_migrate = VM, False
     guests = boots(backend)
-    assert f"{VM} cannot return to charlie" in str(await failure_of(go_on(backend, journal)))
+    reports = await carry_out(continue_reboot, backend, journal)
+    assert f"now on different nodes: {VM} (" in reports[-1].text and other.id in reports[-1].text
     assert rebooted(backend, guests) == set()
 
 
@@ -108,7 +106,7 @@ async def test_a_vm_that_pacemaker_would_move_away_again_is_not_moved_and_is_nam
     await until_charlie_is_back(backend, journal)
     backend.world.guest(VM).preferences = {place(backend, VM): 100_000}
     reports = await carry_out(continue_reboot, backend, journal)
-    assert reports[-1].text == f"1 node done; now on different nodes: {VM}"
+    assert reports[-1].text.startswith(f"1 node done; now on different nodes: {VM} (")
     assert VM not in [each.vm for each in reports if each.stage is Stage.MOVING]
 
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from random import Random
 
-import pytest
-
-from backends.analysis.moves.memory import Wave, order_that_fits
+from backends.analysis.moves.memory import order_that_fits
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.replace import replace
 from support.core.clusters import make_cluster, vm
@@ -52,11 +50,11 @@ class Scrambled:
     def fits(self, places: Places, name: str, node: str) -> bool:
         return used(self.sizes, places, node) + self.sizes[name] <= self.memory
 
-    def order(self, *, detours: bool) -> list[Wave] | None:
+    def order(self) -> Places | None:
         cluster = cluster_of(dict.fromkeys(self.nodes, self.memory), self.sizes, self.places)
-        return order_that_fits(cluster, self.away, dict.fromkeys(self.away, self.nodes * detours))
+        return order_that_fits(cluster, self.away)
 
-    def can_go_home(self, *, detours: bool) -> bool:
+    def can_go_home(self) -> bool:
         """Try every sequence of moves of the VMs that are not at home."""
         seen, untried = set(), [self.places]
         while untried:
@@ -66,29 +64,26 @@ class Scrambled:
             if tuple(places.values()) not in seen:
                 seen.add(tuple(places.values()))
                 untried += [
-                    {**places, name: node}
+                    {**places, name: home}
                     for name, home in self.homes.items()
-                    for node in (self.nodes if detours else [home])
-                    if places[name] != home and self.fits(places, name, node)
+                    if places[name] != home and self.fits(places, name, home)
                 ]
         return False
 
-    def assert_leads_home(self, order: list[Wave]) -> None:
+    def assert_leads_home(self, order: Places) -> None:
         places = dict(self.places)
-        for wave in order:
-            for node in self.nodes:
-                assert used(self.sizes, places, node) + used(self.sizes, wave, node) <= self.memory
-            places |= wave
+        for name, node in order.items():
+            assert self.fits(places, name, node)
+            places[name] = node
         assert places == self.homes
 
 
-@pytest.mark.parametrize("detours", [False, True])
-def test_a_scrambled_cluster_goes_home_whenever_any_order_leads_there(detours: bool) -> None:
+def test_a_scrambled_cluster_goes_home_whenever_any_order_leads_there() -> None:
     possible: Counter[bool] = Counter()
     for seed in range(500):
         case = Scrambled(seed, nodes=3 + seed % 2, vms=6 + seed % 5)
-        order = case.order(detours=detours)
-        assert (order is not None) == case.can_go_home(detours=detours), seed
+        order = case.order()
+        assert (order is not None) == case.can_go_home(), seed
         if order is not None:
             case.assert_leads_home(order)
         possible[order is not None] += 1
@@ -97,7 +92,7 @@ def test_a_scrambled_cluster_goes_home_whenever_any_order_leads_there(detours: b
 
 def test_300_vms_on_16_nodes_go_home() -> None:
     case = Scrambled(1, nodes=16, vms=300)
-    order = case.order(detours=False)
+    order = case.order()
     assert order is not None
     case.assert_leads_home(order)
 
@@ -105,6 +100,6 @@ def test_300_vms_on_16_nodes_go_home() -> None:
 def test_huge_pages_are_counted_apart_and_unknown_memory_prevents_nothing() -> None:
     cluster = cluster_of({"a": 9, "b": 9}, {"x": 5}, {"x": "a"})
     cluster = replace(cluster, vms=(replace(cluster.vms[0], on_huge_pages=True),))
-    assert order_that_fits(cluster, {"x": "b"}) == [{"x": "b"}]
+    assert order_that_fits(cluster, {"x": "b"}) == {"x": "b"}
     few = tuple(replace(node, free_huge_pages_bytes=4) for node in cluster.nodes)
     assert order_that_fits(replace(cluster, nodes=few), {"x": "b"}) is None

@@ -16,15 +16,18 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.model.text import some_of
+from backends.model.text import all_of, some_of
 from backends.operations.planning.proposal import Context, Level, Remark
 from backends.operations.progress import Progress
 from backends.operations.workflows.reboot.examination import Examination, find_problems
 from backends.operations.workflows.reboot.journal import (
     GIVE_UP,
     GO_ON,
+    describe_stays,
     find_left_off,
+    find_stays,
     find_unfinished_reboot,
+    read_notes_of,
 )
 from backends.operations.workflows.reboot.outdated import find_outdated_nodes as outdated_nodes
 from backends.operations.workflows.reboot.plan import RollingRebootPlan
@@ -39,7 +42,7 @@ from backends.operations.workflows.reboot.proposal import (
 from tui.cli.completion import lists_of_vms, names_of
 from tui.cli.context import takes_session
 from tui.cli.formats.proposal import eta_document
-from tui.cli.formats.reboot import plan_document
+from tui.cli.formats.reboot import plan_document, stays_document
 from tui.cli.options import DRY_RUN, SEVERAL, Command
 from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
@@ -369,11 +372,27 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
     backend, journal, plan = cli.backend, cli.context.journal, proposal.plan
 
     def require_all() -> None:
-        """For scripts, exit code 0 means that all nodes were rebooted."""
-        if plan.left_out and find_unfinished_reboot(journal, backend.cluster) is None:
-            raise WorkflowFailed(f"not rebooted, as planned: {', '.join(plan.left_out)}")
+        """For scripts, exit code 0 means that all nodes were rebooted, and that no fault keeps a VM
+        away."""
+        if find_unfinished_reboot(journal, backend.cluster) is not None:
+            return
+        notes = read_notes_of(journal, backend.cluster, plan.reboot.mark)
+        stays = find_stays(backend.cluster, notes)
+        clauses = []
+        if plan.left_out:
+            clauses.append(f"not rebooted, as planned: {', '.join(plan.left_out)}")
+        elif any(each.is_fault for each in stays.values()):
+            clauses.append("the rolling reboot has ended")
+        else:
+            return
+        fix = None
+        if stays:
+            clauses.append(f"{all_of(describe_stays(stays))} did not return")
+            fix = "`vmferry failback NODE` moves a node's VMs back once they can"
+        raise WorkflowFailed("; ".join(clauses), fix=fix)
 
-    document, subject = plan_document(plan) | eta_document(proposal), _subject(backend, journal)
+    document = plan_document(plan) | eta_document(proposal)
+    subject = _subject(backend, journal, plan.reboot.mark)
     await cli.offer(
         proposal,
         document,
@@ -391,18 +410,21 @@ def _left_behind(plan: RollingRebootPlan, _last: Progress) -> str:
     )
 
 
-def _subject(backend: Backend, journal: Journal) -> Subject:
-    """`due`: whether the node is still to be rebooted, or is not back in service."""
+def _subject(backend: Backend, journal: Journal, mark: str | None = None) -> Subject:
+    """`mark`: that of the rolling reboot, if there is one. `due`: whether the node is still to be
+    rebooted, or is not back in service."""
 
     def state() -> dict[str, object]:
         cluster = backend.cluster
         known = cluster.nodes if cluster.stale_pacemaker() is None else ()
+        notes = read_notes_of(journal, cluster, mark) if mark else ()
         return {
             "finished": find_unfinished_reboot(journal, cluster) is None,
             "nodes": [
                 {"node": n.name, "state": n.state.value, "due": n.rolling_reboot is not None}
                 for n in known
             ],
+            "not_back": stays_document(find_stays(cluster, notes)),
         }
 
     def words() -> str:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from backends.analysis.moves.homes import Stay
 from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan
 
 
@@ -20,6 +23,8 @@ def plan_document(plan: RollingRebootPlan) -> dict[str, object]:
                     for each in turn.evacuation.vms
                 ],
                 "shut_down": list(turn.shut_down),
+                "back_by_themselves": list(turn.way_back.unaided),
+                "not_back": stays_document(turn.way_back.staying),
                 "warnings": list(turn.evacuation.all_warnings(WAY)),
             }
             for turn in plan.turns
@@ -32,3 +37,7 @@ def plan_document(plan: RollingRebootPlan) -> dict[str, object]:
         "later": list(plan.later),
         "problems": [each.text for each in plan.problems],
     }
+
+
+def stays_document(stays: Mapping[str, Stay]) -> list[dict[str, str]]:
+    return [{"vm": vm, "home": each.home, "why": each.why} for vm, each in stays.items()]

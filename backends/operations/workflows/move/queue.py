@@ -64,7 +64,7 @@ class MoveQueue(QueueControl):
     before. It is planned while their guests are being checked, and sent only if those are well.
 
     A failed move stops the queue. One that is refused does not: a busy guest is tried again after
-    the others, and any other VM stays where it is.
+    the others, and any other VM stays where it is. That is an error, unless `may_skip` is set.
     """
 
     def __init__(
@@ -75,10 +75,12 @@ class MoveQueue(QueueControl):
         *,
         limit: int | None = None,
         advised: Advice | None = None,
+        may_skip: bool = False,
     ) -> None:
         super().__init__(backend, moves, limit)
         self._paths = {move.vm: path for move in moves}
         self._advised = advised
+        self._may_skip = may_skip
         self._report: ProgressCallback = lambda _: None
         self._error: VmferryError | None = None
         self._guest_check: asyncio.Task[None] | None = None
@@ -220,7 +222,8 @@ class MoveQueue(QueueControl):
 
     def _refuse(self, vm: str, refusal: Refused) -> None:
         """Skip the move of this VM, and keep the refusal for the last line."""
-        self._refusals.append(refusal)
+        if not (self._may_skip and isinstance(refusal, MoveRefused)):
+            self._refusals.append(refusal)
         self._skip(vm, refusal.what)
 
     def _skip(self, vm: str, why: str) -> None:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 
+from backends.analysis.moves.homes import Stay, find_vms_away
 from backends.analysis.states import node_state_text
 from backends.journal.format import read
 from backends.journal.intents import RebootIntent
@@ -17,7 +18,6 @@ from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.workflows.evacuation.plan import list_vms_on
-from backends.operations.workflows.reboot.plan import find_vms_away
 
 GO_ON = "vmferry rolling-reboot --continue"
 GIVE_UP = "vmferry rolling-reboot --end"
@@ -30,7 +30,13 @@ class Mark(StrEnum):
     """What the notes of the journal entry say of a node."""
 
     BEGUN = "turn begun"
-    """Its `places` are those of all VMs, to which they return at the end of the turn."""
+    """Its `places` are those of all VMs. The node's own return at the end of the turn."""
+    DISPLACED = "displaced"
+    """Its `places` say where the evacuation sends VMs of other nodes, to make room."""
+    STAYS_AWAY = "stays away"
+    """Its `places` have a VM that does not return, with its home. Its text says why."""
+    KEPT_AWAY = "kept away"
+    """The same, if the cause is a fault."""
     PROMOTED = "promoted"
     """Its `places` are the instances of clones that were promoted when the turn began."""
     UPDATING = "updating"
@@ -147,8 +153,10 @@ def describe_result(cluster: Cluster, entry: JournalEntry) -> str:
     nodes = read_reboot(entry).nodes
     noun = "nodes" if len(nodes) > 1 else "node"
     text = f"{len(nodes)} {noun} done"
-    if away := find_vms_away(cluster, _read_first_homes(entry)):
-        text += f"; now on different nodes: {', '.join(away)}"
+    stays = find_stays(cluster, entry.notes)
+    moved = [vm for vm in find_vms_away(cluster, _read_first_homes(entry)) if vm not in stays]
+    if stays or moved:
+        text += f"; now on different nodes: {', '.join((*describe_stays(stays), *moved))}"
     else:
         text += ", and all VMs are back"
     for node in nodes:
@@ -157,6 +165,39 @@ def describe_result(cluster: Cluster, entry: JournalEntry) -> str:
     if skipped := [node for node in nodes if list_notes(entry, Mark.UPDATE_SKIPPED, node)]:
         text += f"; the update of {all_of(skipped)} was skipped"
     return text
+
+
+def describe_stays(stays: Mapping[str, Stay]) -> list[str]:
+    """Name each of these VMs, with the reason why it has not returned."""
+    return [f"{vm} ({each.why})" for vm, each in stays.items()]
+
+
+def find_stays(cluster: Cluster, noted: Sequence[Note]) -> dict[str, Stay]:
+    """Return the VMs that could not return at the end of a turn, and are still away."""
+    stays = _read_stays(noted)
+    away = find_vms_away(cluster, {vm: each.home for vm, each in stays.items()})
+    return {vm: each for vm, each in stays.items() if vm in away}
+
+
+def _read_stays(noted: Iterable[Note]) -> dict[str, Stay]:
+    stays = {}
+    for note in noted:
+        if note.stage in (Mark.STAYS_AWAY, Mark.KEPT_AWAY):
+            for vm, home in note.places:
+                stays[vm] = Stay(home, note.text, is_fault=note.stage == Mark.KEPT_AWAY)
+    return stays
+
+
+def read_notes_of(journal: Journal, cluster: Cluster, mark: str) -> tuple[Note, ...]:
+    """Return the notes of the rolling reboot with this mark, whether or not it has ended."""
+    with suppress(OSError):  # it has just ended
+        found = find_unfinished_reboot(journal, cluster)
+        if found is not None and found[1].reboot.mark == mark:
+            return read_notes(found[0])
+    for intent, lines in journal.finished_entries(cluster):
+        if isinstance(intent, RebootIntent) and intent.reboot.mark == mark:
+            return tuple(each for each in lines if isinstance(each, Note))
+    return ()
 
 
 def _read_first_homes(entry: JournalEntry) -> dict[str, str]:
@@ -203,6 +244,21 @@ def read_homes(entry: JournalEntry, node: str) -> dict[str, str]:
     """Return where each VM ran just before this node was evacuated, from the journal."""
     begun = list_notes(entry, Mark.BEGUN, node)
     return dict(begun[0].places) if begun else {}
+
+
+def find_due_back(cluster: Cluster, entry: JournalEntry, node: str) -> dict[str, str]:
+    """Return the homes of the VMs that are away because of this node's evacuation: its own, and
+    those that have made room for them and are still where that has sent them."""
+    displaced = {each for note in list_notes(entry, Mark.DISPLACED, node) for each in note.places}
+    earlier = _read_stays(note for note in entry.notes if note.node != node)
+    away = find_vms_away(cluster, read_homes(entry, node))
+    due = {}
+    for vm in filter(None, map(cluster.vm, away)):
+        if vm.id in earlier and vm.node == earlier[vm.id].home:
+            continue  # It could not return in its own node's turn, and is at home now.
+        if away[vm.id] == node or (vm.id, vm.node) in displaced:
+            due[vm.id] = away[vm.id]
+    return due
 
 
 def read_accepted_problems(entry: JournalEntry) -> frozenset[str]:

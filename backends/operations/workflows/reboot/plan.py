@@ -5,19 +5,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from types import MappingProxyType
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import move_commands
-from backends.analysis.moves.memory import order_that_fits
+from backends.analysis.moves.batches import move_commands, with_history_cleared
+from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided, list_wishes
 from backends.analysis.moves.placement import sort_largest_first
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.overview import Row
-from backends.model.plan import Command
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.update import name_log, start_update
@@ -32,6 +31,18 @@ WAY = EvacuationWay.VM_BY_VM
 _SHELL_SYNTAX = re.compile(r"&&?|\|\|?|;|^\d?[<>]")
 
 
+class WayBack(Struct, frozen=True):
+    """What is expected of the VMs that are away when a node is back."""
+
+    moved: Homes = {}
+    """Those that vmferry moves back."""
+    unaided: tuple[str, ...] = ()
+    """Those that Pacemaker brings back by itself when the standby ends."""
+    staying: Mapping[str, Stay] = {}
+    by_end_of_standby: tuple[Action, ...] = ()
+    """The scheduler's prediction."""
+
+
 class Turn(Struct, frozen=True):
     """One node: it is emptied, rebooted, and gets its VMs back."""
 
@@ -40,6 +51,7 @@ class Turn(Struct, frozen=True):
     shut_down: tuple[str, ...]
     """The VMs that are off until the node is back."""
     commands: tuple[Command, ...]
+    way_back: WayBack
 
     @property
     def node(self) -> str:
@@ -122,15 +134,33 @@ def without_vms(plan: EvacuationPlan, vms: Collection[str]) -> EvacuationPlan:
     return replace(plan, vms=tuple(each for each in plan.vms if each.vm not in vms))
 
 
+def find_displaced(cluster: Cluster, plan: EvacuationPlan) -> dict[str, str]:
+    """Return where the evacuation sends each VM of another node that has to make room."""
+    displaced = {}
+    for action in plan.actions(WAY, standby=True):
+        vm = cluster.vm(action.resource)
+        if vm is not None and vm.node != plan.node and action.target is not None:
+            displaced[vm.id] = action.target
+    return displaced
+
+
+def expect_way_back(cluster: Cluster, away: Homes, by_end_of_standby: Sequence[Action]) -> WayBack:
+    """Sort the VMs that are away by how they return, if at all."""
+    staying = find_held(cluster, away)
+    unaided = find_unaided(cluster, away, by_end_of_standby)
+    moved = {vm: home for vm, home in away.items() if vm not in (*staying, *unaided)}
+    return WayBack(moved, unaided, staying, tuple(by_end_of_standby))
+
+
 def list_turn_commands(
     cluster: Cluster,
     plan: EvacuationPlan,
     reboot: RollingReboot,
     shut_down: Sequence[VM],
-    homes: Mapping[str, str] = MappingProxyType({}),
+    way_back: WayBack,
 ) -> Iterator[Command]:
     """Yield the commands for one node: evacuate, update, reboot, end the standby, and bring the VMs
-    back. `homes`: the original nodes of VMs that are away already."""
+    back."""
     for vm in shut_down:
         yield stop_step(vm).command
     yield from plan.commands(WAY, allow_reboot=True)
@@ -139,16 +169,19 @@ def list_turn_commands(
     if reboot.command:
         yield power_commands.reboot(plan.node, reboot.command)
     yield from reboot.starts_on(plan.node)
-    yield node_commands.delete_standby(plan.node)
     away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
     after = _with_vms_moved(cluster, away)
-    yield from list_return_commands(
-        with_node_rebooted(after, plan.node) if reboot.command else after,
-        plan.node,
-        {**homes, **dict.fromkeys(away, plan.node)},
-        {vm.id: [start_step(vm)] for vm in shut_down},
-        plan.interrupted(WAY),
-    )
+    if reboot.command:
+        after = with_node_rebooted(after, plan.node)
+    yield from list_end_of_standby(after, plan.node, way_back)
+    starts = {vm.id: [start_step(vm)] for vm in shut_down}
+    yield from list_return_commands(after, plan.node, way_back.moved, starts, plan.interrupted(WAY))
+
+
+def list_end_of_standby(cluster: Cluster, node: str, way_back: WayBack) -> tuple[Command, ...]:
+    """Return the commands that end the standby, and prepare the VMs that return with that."""
+    arrivals = [Action(ActionKind.MIGRATE, vm, target=node) for vm in way_back.unaided]
+    return with_history_cleared([node_commands.delete_standby(node)], cluster, arrivals)
 
 
 def _with_vms_moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
@@ -173,7 +206,7 @@ def with_node_rebooted(cluster: Cluster, node: str) -> Cluster:
 def list_return_commands(
     cluster: Cluster,
     node: str,
-    homes: Mapping[str, str],
+    away: Homes,
     shut_down: Mapping[str, Sequence[Step]],
     restarted: Collection[str],
 ) -> Iterator[Command]:
@@ -181,31 +214,28 @@ def list_return_commands(
     rolling-reboot attribute. `shut_down`: the VMs to start, each with the steps that revert its
     shutdown."""
     for vm, undo in shut_down.items():
-        yield from (step.command for step in plan_start_on(vm, node, undo).steps)
-    away = dict(
-        sorted(find_vms_away(cluster, homes).items(), key=lambda each: each[0] in restarted)
-    )
-    # A VM that has made room can return only after the one that took its place.
-    alone = {*restarted, *(vm for vm, home in away.items() if home != node)}
-    for wave in order_that_fits(cluster, away) or [away]:
-        plain = {vm: home for vm, home in wave.items() if vm not in alone}
-        yield from move_commands(cluster, sort_largest_first(cluster, plain) | wave, alone=alone)
+        yield from (step.command for step in plan_start_on(cluster, vm, node, undo).steps)
+    for homes in split_returns(away, node):
+        live = {vm: home for vm, home in homes.items() if vm not in restarted}
+        ordered = sort_largest_first(cluster, live) | homes
+        yield from move_commands(cluster, ordered, alone=restarted)
     yield node_commands.unmark_for_reboot(node)
 
 
-def find_vms_away(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
-    """Return each VM that runs on another node than its original one in `homes`, with that original
-    node."""
-    return {
-        vm.id: home
-        for vm in cluster.vms
-        if (home := homes.get(vm.id)) is not None and vm.node not in (None, home)
-    }
+def split_returns(homes: Homes, node: str) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the node's own VMs, and then those that have made room for them. Such a VM can return
+    only after the one that took its place."""
+    own = {vm: home for vm, home in homes.items() if home == node}
+    return own, {vm: home for vm, home in homes.items() if home != node}
 
 
-def plan_start_on(vm: str, node: str, undo: Sequence[Step]) -> Change:
-    """Return the change that starts a VM on this node. `undo`: the steps that revert its
-    shutdown."""
+def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[Step]) -> Change:
+    """Return the change that starts a VM on this node, unless its own constraints choose one.
+    `undo`: the steps that revert its shutdown."""
+    known = cluster.vm(vm)
+    for each in list_wishes(cluster, known) if known else ():
+        if each.kind is ConstraintKind.PREFER or each.node == node:
+            return Change(ChangeKind.START, tuple(undo), vm=vm)
     steps = (
         Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
         *undo,

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
+from backends.analysis.moves.homes import Homes
 from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.model import findings as doctor
@@ -15,7 +16,7 @@ from backends.model.commands import node_commands
 from backends.model.errors import BadConfiguration, Refused, Unknown
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.overview import NO_EDITS, PlanEdits, Row
-from backends.model.plan import ActionKind
+from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import some_of
@@ -43,6 +44,7 @@ from backends.operations.workflows.reboot.plan import (
     WAY,
     RollingRebootPlan,
     Turn,
+    expect_way_back,
     list_turn_commands,
     order_turns,
     why_left_out,
@@ -170,9 +172,9 @@ class _TurnPlanner:
         except Refused as error:
             self._left_out[node] = error.what
             return
-        self._add_turn(evacuation, chosen)
+        await self._add_turn(evacuation, chosen)
 
-    def _add_turn(self, evacuation: EvacuationPlan, chosen: Mapping[str, str]) -> None:
+    async def _add_turn(self, evacuation: EvacuationPlan, chosen: Mapping[str, str]) -> None:
         """Add the node's reboot to the plan if this evacuation empties it with no other downtime
         than the operator has accepted. Otherwise leave the node out. `chosen`: the operator's
         targets."""
@@ -188,7 +190,7 @@ class _TurnPlanner:
             self._staying += list_staying(rest, reboot.restarted, chosen)
             return
         earlier = [turn.node for turn in self._turns]
-        self._turns.append(make_turn(self._cluster, evacuation, reboot, earlier))
+        self._turns.append(await make_turn(self._backend, evacuation, reboot, earlier))
 
     def make_plan(self, own: OwnNode, *, of_all: bool) -> RollingRebootPlan:
         """Return the plan for the nodes that were added. `of_all`: the operator has named none."""
@@ -257,16 +259,17 @@ def list_moved(cluster: Cluster, plan: EvacuationPlan) -> list[str]:
     return [*dict.fromkeys((*(each.vm for each in plan.vms), *filter(cluster.vm, migrated)))]
 
 
-def make_turn(
-    cluster: Cluster,
+async def make_turn(
+    backend: Backend,
     whole: EvacuationPlan,
     reboot: RollingReboot,
     earlier: Collection[str],
-    homes: Mapping[str, str] = MappingProxyType({}),
+    away: Homes = MappingProxyType({}),
 ) -> Turn:
     """Return the plan for one node's reboot, from its evacuation `whole`: the VMs to shut down, and
     all commands. `earlier`: the nodes that are rebooted before, and so lose their operation
-    history. `homes`: see `list_turn_commands`."""
+    history. `away`: the homes of the VMs that have left already."""
+    cluster, node = whole.cluster, whole.node
     ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
     rest = without_vms(whole, ended)
     if reboot.protect:
@@ -281,7 +284,20 @@ def make_turn(
         ),
     )
     vms = [vm for vm in map(cluster.vm, ended) if vm is not None]
-    return Turn(rest, ended, tuple(list_turn_commands(cluster, rest, reboot, vms, homes)))
+    leaving = [each.vm for each in rest.vms if each.goes_to(WAY) and not each.is_elsewhere]
+    homes = {**away, **dict.fromkeys(leaving, node)}
+    refill = await _predict_refill(backend, node) if homes else ()
+    way_back = expect_way_back(cluster, homes, refill)
+    commands = tuple(list_turn_commands(cluster, rest, reboot, vms, way_back))
+    return Turn(rest, ended, commands, way_back)
+
+
+async def _predict_refill(backend: Backend, node: str) -> list[Action]:
+    """Return what Pacemaker would bring to the node by itself, if it were in standby and that
+    ended."""
+    steps = [[node_commands.standby(node, on=True)], [node_commands.delete_standby(node)]]
+    transitions = await backend.simulate_states(steps)
+    return [each for actions in transitions for each in actions if each.target == node]
 
 
 async def plan_turn(

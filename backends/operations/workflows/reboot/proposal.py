@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.stops import stopped_guests
 from backends.journal.intents import RebootIntent
 from backends.journal.store import JournalEntry, Note
 from backends.model.change import Change
@@ -17,7 +18,7 @@ from backends.model.overview import Editable, Fate, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
-from backends.model.text import some_of
+from backends.model.text import all_of, some_of
 from backends.operations.planning.completion import complete, with_report
 from backends.operations.planning.proposal import (
     Briefing,
@@ -40,6 +41,7 @@ from backends.operations.workflows.reboot.journal import (
     Mark,
     describe_nodes,
     describe_progress,
+    find_due_back,
     find_unfinished_reboot,
     find_update_mark,
     is_update_due,
@@ -164,11 +166,12 @@ async def propose_rest(
         shown = _list_update_notes(entry)
         state = Remark(describe_progress(backend.cluster, entry))
         places = read_homes(entry, plan.turns[0].node) if plan.turns else {}
+        due = find_due_back(backend.cluster, entry, plan.turns[0].node) if plan.turns else {}
         off = list_off(backend.cluster, plan.reboot, entry.notes)
         updates_first = any(is_update_due(entry, turn.node) for turn in plan.turns)
     # A pause that the operator has asked for is there for checks by hand, but follows the update.
     is_checked_by_hand = Pause.BEFORE in plan.reboot.pauses and not updates_first
-    later = tuple(list_later_downtimes(backend.cluster, plan, places))
+    later = tuple(list_later_downtimes(backend.cluster, plan, due))
     starts = (Row(vm, Fate.STARTS, None, places.get(vm), "when its node is back") for vm in off)
     accepted = tuple(problem.key for problem in plan.problems if accept_problems)
 
@@ -353,27 +356,44 @@ def _draft_turns(
             rows=(*staying, *list_downtimes(plan)),
             node_rows=tuple(list_node_rows(plan)),
         ),
-        briefing=_make_briefing(plan),
+        briefing=_make_briefing(context.backend.cluster, plan),
         stakes=Stakes(stopped=plan.stopped, requested=plan.stopped, words=("REBOOT",)),
     )
 
 
-def _make_briefing(plan: RollingRebootPlan) -> Briefing:
+def _make_briefing(cluster: Cluster, plan: RollingRebootPlan) -> Briefing:
     """Return what the operator reads before confirming a rolling reboot: effects, warnings, and
     each live move."""
     warnings = list(plan.own_node_warnings)
     steps = []
     for turn in plan.turns:
         warnings += turn.evacuation.warnings
+        warnings += _warn_of_way_back(cluster, turn, plan.reboot)
         for each in turn.evacuation.vms:
             if each.fate(WAY) is Outcome.LIVE:
-                steps.append(f"{turn.node}: {each.vm} moves live → {each.goes_to(WAY)}, and back")
+                back = "" if each.vm in turn.way_back.staying else ", and back"
+                steps.append(f"{turn.node}: {each.vm} moves live → {each.goes_to(WAY)}{back}")
+        if unaided := all_of(turn.way_back.unaided):
+            steps.append(f"{turn.node}: Pacemaker moves {unaided} back when the standby ends")
     return Briefing(
         main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
         effects=tuple(_describe_turns(plan)),
         warnings=tuple(warnings),
         steps=tuple(steps),
     )
+
+
+def _warn_of_way_back(cluster: Cluster, turn: Turn, reboot: RollingReboot) -> Iterator[str]:
+    """Yield the VMs that will not return, and the restarts that would keep the node in standby."""
+    for vm, stay in turn.way_back.staying.items():
+        yield f"{vm} will not return to {stay.home} ({stay.why})"
+    agreed = (*reboot.restarted, *turn.shut_down)
+    stopped = stopped_guests(cluster, turn.way_back.by_end_of_standby)
+    if vms := [vm for vm in stopped if vm not in agreed]:
+        yield (
+            f"the end of the standby would restart {some_of(vms)}, so the rolling reboot will stop "
+            f"at {turn.node} before that"
+        )
 
 
 def _list_actions(turn: Turn) -> Iterator[Action]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.homes import find_misfits
 from backends.backend import Backend
 from backends.journal.intents import ChangeIntent
 from backends.journal.store import Journal, JournalEntry
@@ -26,6 +28,7 @@ from backends.operations.workflows.reboot.examination import (
 )
 from backends.operations.workflows.reboot.journal import (
     Mark,
+    find_due_back,
     is_update_due,
     list_notes,
     read_accepted_problems,
@@ -40,12 +43,17 @@ from backends.operations.workflows.reboot.own_node import (
 from backends.operations.workflows.reboot.plan import (
     RollingRebootPlan,
     Turn,
+    WayBack,
+    expect_way_back,
+    list_end_of_standby,
     list_return_commands,
     order_turns,
+    split_returns,
     with_node_rebooted,
 )
 from backends.operations.workflows.reboot.prediction import make_turn, plan_turn
 from backends.operations.workflows.reboot.update import name_current_log
+from backends.operations.workflows.unstandby import predict_end_of_standby
 
 
 def list_nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
@@ -164,7 +172,7 @@ async def plan_rest(
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
         of_turn = reboot if updates else replace(reboot, update="")
-        turn = make_turn(cluster, whole, of_turn, done, read_homes(entry, node))
+        turn = await make_turn(backend, whole, of_turn, done, find_due_back(cluster, entry, node))
     else:
         due_update = reboot.update if updates else ""
         turn = await _plan_begun_turn(backend, journal, entry, node, due_update)
@@ -199,14 +207,29 @@ async def _plan_begun_turn(
 ) -> Turn:
     """Plan the remaining steps for a node that has been evacuated: update, reboot, and the return
     of its VMs. `update`: the command, if it is due."""
-    rest = [command async for command in _list_remaining_commands(backend, journal, entry, node)]
+    way_back = await _predict_way_back(backend, entry, node)
+    commands = _list_remaining_commands(backend, journal, entry, node, way_back)
+    rest = [command async for command in commands]
     if update:
         rest.insert(0, start_update(node, update, name_current_log(entry, node)))
-    return Turn(EvacuationPlan(node, ()), shut_down=(), commands=tuple(rest))
+    return Turn(EvacuationPlan(node, ()), shut_down=(), commands=tuple(rest), way_back=way_back)
+
+
+async def _predict_way_back(backend: Backend, entry: JournalEntry, node: str) -> WayBack:
+    """Return how the VMs that have left for this node's reboot are expected to return."""
+    cluster = backend.cluster
+    away = find_due_back(cluster, entry, node)
+    is_refilled = away and require_node(cluster, node).standby
+    actions = await predict_end_of_standby(backend, node) if is_refilled else ()
+    expected = expect_way_back(cluster, away, actions)
+    own, _ = split_returns(expected.moved, node)
+    misfits = await run_in_thread(find_misfits, cluster, own)
+    moved = {vm: home for vm, home in expected.moved.items() if vm not in misfits}
+    return replace(expected, moved=moved, staying={**expected.staying, **misfits})
 
 
 async def _list_remaining_commands(
-    backend: Backend, journal: Journal, entry: JournalEntry, node: str
+    backend: Backend, journal: Journal, entry: JournalEntry, node: str, way_back: WayBack
 ) -> AsyncIterator[Command]:
     """Yield the commands still due for an evacuated node: reboot it, start the cluster services,
     end the standby, and bring the VMs back."""
@@ -220,11 +243,10 @@ async def _list_remaining_commands(
         for command in reboot.starts_on(node):
             yield command
     if require_node(cluster, node).standby:
-        yield node_commands.delete_standby(node)
+        for command in list_end_of_standby(cluster, node, way_back):
+            yield command
     ended = {
         vm: find_start_steps(journal, cluster, vm) for vm in list_vms_to_start(cluster, entry, node)
     }
-    for command in list_return_commands(
-        cluster, node, read_homes(entry, node), ended, reboot.restarted
-    ):
+    for command in list_return_commands(cluster, node, way_back.moved, ended, reboot.restarted):
         yield command

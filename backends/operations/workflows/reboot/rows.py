@@ -55,14 +55,15 @@ def list_later_downtimes(
     cluster: Cluster, plan: RollingRebootPlan, homes: Mapping[str, str]
 ) -> Iterator[Row]:
     """Yield a row for each guest that a continued rolling reboot stops when moving it back, or for
-    a node that is not planned yet. `homes`: where the VMs ran before the current node was
-    evacuated."""
+    a node that is not planned yet. `homes`: those of the VMs that are away because of the current
+    node."""
+    staying = {vm for turn in plan.turns for vm in turn.way_back.staying}
     reboot, live = plan.reboot, dict(plan.reboot.targets)
     for name in dict.fromkeys((*reboot.shut_down, *reboot.restarted)):
         vm = cluster.vm(name)
         if vm is None or vm.node is None or name in plan.stopped:
             continue
-        home = homes.get(name, vm.node)
+        home = vm.node if name in staying else homes.get(name, vm.node)
         unless = ", unless it can migrate live" if name in live else ""
         if home in plan.later and name in reboot.shut_down:
             yield _make_shutdown_row(name, home, unless)

@@ -6,8 +6,9 @@ its standby ends, its VMs come home. Between them, this entry notes the boot id 
 and that another one was seen after it. So whoever goes on finds out from the notes and from the
 cluster what is left to do, and does nothing twice.
 
-Whatever goes wrong ends it there and leaves everything as it is. It goes on only when the operator
-says so: `resume.py` never continues it.
+A VM that cannot return is noted, and named at the end. Whatever else goes wrong ends it there and
+leaves everything as it is. It goes on only when the operator says so: `resume.py` never continues
+it.
 """
 
 from __future__ import annotations
@@ -17,7 +18,10 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Any
 
-from backends.analysis.moves.queue import Move
+from backends.analysis.moves.balance import find_waiting
+from backends.analysis.moves.homes import Homes, Stay, find_held, find_vms_away
+from backends.analysis.moves.memory import MEASURED_WITHIN_S
+from backends.analysis.moves.queue import ItemState, confirmed
 from backends.doctor.advice import adjust_verdict
 from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
@@ -34,12 +38,14 @@ from backends.model.errors import (
 )
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
-from backends.model.plan import Command
+from backends.model.plan import Command, Verdict
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.model.text import with_label, with_reason
+from backends.model.text import with_reason
 from backends.operations.checks.safeguards import derive_safeguards, forecast_migrations
 from backends.operations.checks.side_effects import predict_side_effects
+from backends.operations.planning.completion import advise
+from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage, TurnStep
 from backends.operations.sending.run import Run
 from backends.operations.states import require_node
@@ -49,8 +55,8 @@ from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.plan import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
-from backends.operations.workflows.move.preferences import describe_lost_preferences
 from backends.operations.workflows.move.queue import MoveQueue, within
+from backends.operations.workflows.move.returns import plan_returns
 from backends.operations.workflows.reboot.boot_id import (
     require_boot_id,
     require_empty,
@@ -70,6 +76,8 @@ from backends.operations.workflows.reboot.journal import (
     Mark,
     describe_progress,
     describe_result,
+    find_due_back,
+    find_stays,
     find_unfinished_reboot,
     find_update_mark,
     is_update_due,
@@ -77,7 +85,6 @@ from backends.operations.workflows.reboot.journal import (
     list_off,
     name_with_verb,
     read_accepted_problems,
-    read_homes,
     read_reboot,
 )
 from backends.operations.workflows.reboot.legacy_protection import unprotect
@@ -88,8 +95,9 @@ from backends.operations.workflows.reboot.own_node import (
 from backends.operations.workflows.reboot.plan import (
     WAY,
     RollingRebootPlan,
-    find_vms_away,
+    find_displaced,
     plan_start_on,
+    split_returns,
 )
 from backends.operations.workflows.reboot.preconditions import why_cannot_leave_service
 from backends.operations.workflows.reboot.prediction import REBOOT, plan_turn
@@ -110,7 +118,6 @@ from backends.operations.workflows.reboot.remaining import (
     plan_missing_marks,
     plan_unmarking,
 )
-from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from backends.operations.workflows.reboot.update import NodeUpdate
 from backends.operations.workflows.unstandby import end_standby
 
@@ -237,7 +244,11 @@ class _Round:
             node = None
             await unprotect(self._run)
             self._entry.close("done")
-            self._say_done(describe_result(self._backend.cluster, self._entry))
+            cluster = self._backend.cluster
+            stays = find_stays(cluster, self._entry.notes).values()
+            has_faults = any(each.is_fault for each in stays)
+            result = describe_result(cluster, self._entry)
+            self._report(Progress("", Stage.DONE, result, partial=has_faults))
         except VmferryError as error:
             await self._fail(node, error)
 
@@ -279,11 +290,7 @@ class _Round:
         state = _PAUSED[pause].format(node)
         if off := list_off(self._backend.cluster, self._reboot, self._entry.notes):
             state += f", and {name_with_verb(off)} OFF"
-        self._say_done(f"paused: {state}. `{GO_ON}` resumes it")
-
-    def _say_done(self, text: str) -> None:
-        """Report the final message of this run of the rolling reboot."""
-        self._report(Progress("", Stage.DONE, text))
+        self._report(Progress("", Stage.DONE, f"paused: {state}. `{GO_ON}` resumes it"))
 
     def _say_step(self, text: str, step: TurnStep) -> None:
         """Report the step that begins on a node, such as its evacuation or reboot."""
@@ -374,6 +381,8 @@ class _Round:
                 await self._change_vm(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
             await self._run.wait_for_migrations()  # one may have begun during the shutdowns
             plan = await plan_turn(backend, node, self._reboot, found)
+        if displaced := find_displaced(backend.cluster, plan):
+            self._note(Mark.DISPLACED, node, places=tuple(displaced.items()))
         await self._evacuate(plan, found, examined)
 
     def _note_beginning(self, node: str) -> None:
@@ -458,10 +467,12 @@ class _Round:
 
     async def _return_to_service(self, node: str) -> None:
         """End the rebooted node's standby, start the VMs that were shut down for it, and move the
-        others back."""
+        others back, unless Pacemaker has done that."""
         backend, restarted = self._backend, self._reboot.restarted
         await self._run.wait_for_migrations()
-        returning = find_vms_away(backend.cluster, read_homes(self._entry, node))
+        away = find_due_back(backend.cluster, self._entry, node)
+        held = find_held(backend.cluster, away)
+        returning = {vm: home for vm, home in away.items() if vm not in held}
         self._say_step(f"returning {node} to service", TurnStep(node, returning))
         if require_node(backend.cluster, node).standby:
             async with self._supervise([node_commands.delete_standby(node)]) as run:
@@ -471,23 +482,45 @@ class _Round:
             await wait_for_promotions(backend, note.places, self._report)
         for vm in list_vms_to_start(backend.cluster, self._entry, node):
             undo = find_start_steps(self._journal, backend.cluster, vm)
-            # The start sets a preference of its own, and then removes it.
-            lost = describe_lost_preferences(backend.cluster, {vm: None})
-            await self._change_vm(plan_start_on(vm, node, undo))
-            if vm in lost:
-                self._run.about(vm).say(Stage.CLEARING, with_label("note", lost[vm]), is_note=True)
-        places = read_homes(self._entry, node)
-        if find_vms_away(backend.cluster, places):
+            await self._change_vm(plan_start_on(backend.cluster, vm, node, undo))
+        if away := find_due_back(backend.cluster, self._entry, node):
             found = await examine_after_resync(backend, self._report)
-            await ReturnOfVMs(backend, places, restarted, found, self._move_vms).run(self._report)
+            context = Context(backend, self._journal, policy=self._run.terms.policy, report=found)
+            for homes in split_returns(away, node):
+                await self._return_vms(context, node, homes)
 
-    async def _move_vms(self, moves: Sequence[Move]) -> None:
-        """Carry these moves out in a supervised queue."""
+    async def _return_vms(self, context: Context, node: str, homes: Homes) -> None:
+        """Move these VMs back by the rules of a failback. Journal and report those that stay."""
+        backend = self._backend
+
+        def have_room(cluster: Cluster) -> bool:
+            return not find_waiting(cluster, find_vms_away(cluster, homes))
+
+        # The memory that a VM has just left behind shows only with the next measurement.
+        await self._run.until(have_room, within_s=MEASURED_WITHIN_S)
+        returns = await plan_returns(context, homes, self._reboot.restarted)
+        staying = returns.staying | await self._move_vms(context, [*returns.verdicts.values()])
+        for vm, home in find_vms_away(backend.cluster, homes).items():
+            stay = staying.get(vm) or Stay(home, "it has left again")
+            mark = Mark.KEPT_AWAY if stay.is_fault else Mark.STAYS_AWAY
+            self._note(mark, node, stay.why, places=((vm, home),))
+            text = f"{vm} does not return to {home} ({stay.why})"
+            self._report(Progress("", Stage.MOVING, text, is_note=True))
+
+    async def _move_vms(self, context: Context, verdicts: Sequence[Verdict]) -> dict[str, Stay]:
+        """Carry these moves out in a supervised queue, and return the VMs that it has skipped."""
+        moves = [move for verdict in verdicts for move in confirmed(verdict)]
+        if not moves:
+            return {}
         targets = {move.vm: move.node for move in moves}
         async with self._supervise([constraint_commands.moves(targets)]) as run:
-            queue = MoveQueue(self._backend, moves, within(run))
+            advised = partial(advise, context)
+            queue = MoveQueue(self._backend, moves, within(run), advised=advised, may_skip=True)
             self._on_queue(queue)
             await queue.run(self._report)
+        skipped = queue.state.having(ItemState.SKIPPED)
+        stays = {each.vm: Stay(each.move.node, each.text, is_fault=True) for each in skipped}
+        return stays | find_held(self._backend.cluster, {vm: targets[vm] for vm in stays})
 
 
 _PAUSED = {

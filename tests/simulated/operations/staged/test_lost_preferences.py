@@ -39,8 +39,8 @@ async def test_rolling_reboot_names_a_lost_preference_once(
     if is_newer_than_plan:
         await prefer_alpha(backend)
     await rolling_reboot(backend, planned, journal, said.append)
-    assert not backend.cluster.vm("web1").constraints
-    assert list_advised(said) == [RESTORE]
+    assert bool(backend.cluster.vm("web1").constraints) == bool(shut_down)
+    assert list_advised(said) == ([] if shut_down else [RESTORE])
 
 
 @pytest.mark.parametrize(

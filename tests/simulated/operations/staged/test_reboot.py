@@ -12,7 +12,9 @@ from backends.model.impact import MIGRATION_FAILS
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
+from backends.operations.planning.proposal import Context
 from backends.operations.progress import Stage
+from backends.operations.workflows.move.returns import plan_returns
 from backends.operations.workflows.reboot.boot_id import BOOT_ID, DOMAINS, PROCESSES, require_empty
 from backends.operations.workflows.reboot.examination import (
     PASSED_WITHIN_S,
@@ -22,7 +24,6 @@ from backends.operations.workflows.reboot.examination import (
 )
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot, propose_rest
-from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from support.operations.acts import end_reboot, go_on, rolling_reboot
 from support.operations.scene import place, typed
 from support.operations.states import BLOCKED, NO_LIBVIRT, OFFLINE, with_node, with_vm
@@ -154,18 +155,15 @@ async def test_vm_that_a_colleague_has_placed_does_not_return(backend, journal):
 
 
 @pytest.mark.parametrize("name", ["web2", "db-primary"], ids=["restarts", "blocks"])
-async def test_vm_does_not_return_by_a_migration_that_would_fail(backend, name):
+async def test_vm_does_not_return_by_a_migration_that_would_fail(backend, journal, name):
     fault = Finding(
         Topic.CPU, "model", State.WRONG, "it lacks avx", vm=name, impact=MIGRATION_FAILS
     )
-    moves = []
-
-    async def move(wave):
-        moves.extend(wave)
-
-    with pytest.raises(WorkflowFailed, match="cannot return"):
-        await ReturnOfVMs(backend, {name: "alpha"}, (), Report((fault,)), move).run(lambda _: None)
-    assert not moves
+    returns = await plan_returns(
+        Context(backend, journal, report=Report((fault,))), {name: "alpha"}
+    )
+    assert not returns.verdicts
+    assert "it lacks avx" in returns.staying[name].why and returns.staying[name].is_fault
 
 
 async def test_wait_that_never_ends_is_no_permission_to_go_on(backend, journal):

@@ -19,7 +19,7 @@ from backends.operations.checks.safeguards import can_protect
 from backends.operations.checks.side_effects import add_later_stops
 from backends.operations.checks.state_losses import find_losses
 from backends.operations.execution import run_proposal
-from backends.operations.planning.proposal import Consent
+from backends.operations.planning.proposal import Consent, Context
 from backends.operations.progress import Stage
 from backends.operations.workflows.change.batch import propose_changes
 from backends.operations.workflows.change.commands import plan_change
@@ -30,10 +30,10 @@ from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.failback import find_returns
 from backends.operations.workflows.move.clear import propose_clear
+from backends.operations.workflows.move.returns import plan_returns
 from backends.operations.workflows.move.start import can_run_together
 from backends.operations.workflows.power.shutdown.options import ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
-from backends.operations.workflows.reboot.returning_vms import ReturnOfVMs
 from backends.operations.workflows.unstandby import propose_unstandby
 from support.operations.acts import confirm, make_change, move, next_start, planned_move
 from support.operations.scene import left_behind
@@ -350,11 +350,7 @@ async def test_open_question_of_a_plan_needs_its_own_consent(backend, journal):
         await carry_out(run_proposal, proposal, Consent())
 
 
-async def test_vm_does_not_return_to_a_node_that_cannot_take_it(backend):
+async def test_vm_does_not_return_to_a_node_that_cannot_take_it(backend, journal):
     backend.world.guest("web2").cannot_start_on = frozenset({"alpha"})
-
-    async def move(wave):
-        pytest.fail(f"it was to move: {wave}")
-
-    with pytest.raises(WorkflowFailed, match="cannot return"):
-        await ReturnOfVMs(backend, {"web2": "alpha"}, (), Report(()), move).run(lambda _: None)
+    returns = await plan_returns(Context(backend, journal), {"web2": "alpha"})
+    assert not returns.verdicts and returns.staying["web2"].is_fault

@@ -1,0 +1,99 @@
+"""Which VMs may go back to their former nodes, as far as that is known without the scheduler. Pure.
+
+Failback and the rolling reboot share these rules, in their plans and when they move the VMs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from msgspec import Struct
+
+from backends.analysis.constraints import is_in_force, still_moved
+from backends.analysis.moves.placement import Demand, place
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.plan import Action
+
+Homes = Mapping[str, str]
+"""The former node of each VM."""
+
+
+class Stay(Struct, frozen=True):
+    """Why a VM does not go back to its former node."""
+
+    home: str
+    why: str
+    is_fault: bool = False
+    """Whether it is kept away by more than its configuration or a lack of memory."""
+
+
+def find_vms_away(cluster: Cluster, homes: Homes) -> dict[str, str]:
+    """Return each VM that runs on another node than its home, with that home."""
+    return {
+        vm.id: home
+        for vm in cluster.vms
+        if (home := homes.get(vm.id)) is not None and vm.node not in (None, home)
+    }
+
+
+def find_held(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
+    """Return the VMs that somebody keeps from their homes. No return overrides that."""
+    held = {}
+    for vm in filter(None, map(cluster.vm, homes)):
+        if (stay := _find_hold(cluster, vm, homes[vm.id])) is not None:
+            held[vm.id] = stay
+    return held
+
+
+def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
+    for each in list_wishes(cluster, vm):
+        if each.kind is ConstraintKind.BAN:
+            if each.node == home:
+                return Stay(home, f"{each.id} bans it from {home}")
+            continue
+        preferred = cluster.node(each.node or "")
+        if preferred is not None and not preferred.can_host:
+            continue  # The VM cannot be there now, so it may as well be at home.
+        if each.node != home:
+            return Stay(home, f"{each.id} keeps it on {each.node or 'another node'}")
+    if vm.maintenance:
+        return Stay(home, "it is in maintenance mode", is_fault=True)
+    if not vm.managed:
+        return Stay(home, "it is unmanaged", is_fault=True)
+    return None
+
+
+def list_wishes(cluster: Cluster, vm: VM) -> Iterator[Constraint]:
+    """Yield the VM's bans and its preference, if they have an effect. The preference that an ended
+    operation of vmferry has left is nobody's wish."""
+    left = {each.prefers for each in cluster.records if each.resource == vm.id and each.prefers}
+    if vm.id in still_moved(cluster):
+        left = set()
+    for each in vm.constraints:
+        is_leftover = each.kind is ConstraintKind.PREFER and each.node in left
+        if is_in_force(cluster, each) and not each.node_left and not is_leftover:
+            yield each
+
+
+def find_misfits(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
+    """Return the VMs for which their homes have no memory left, once the others are back."""
+    vms = filter(None, map(cluster.vm, homes))
+    placed = place(cluster, [Demand((vm,), (homes[vm.id],)) for vm in vms]).targets
+    return {vm: lack_of_memory(home) for vm, home in homes.items() if placed.get(vm) != home}
+
+
+def lack_of_memory(home: str) -> Stay:
+    """Return the reason of a VM that does not fit on its former node."""
+    return Stay(home, f"{home} has no memory left for it")
+
+
+def find_unaided(cluster: Cluster, homes: Homes, actions: Iterable[Action]) -> tuple[str, ...]:
+    """Return the VMs that Pacemaker brings home by itself when a standby ends. `actions`: what the
+    scheduler predicts for that. It predicts nothing for a node that is down, or whose storage is
+    yet to be promoted, so a preference for the home counts too."""
+    arrivals = {(each.resource, each.target) for each in actions}
+    for vm in filter(None, map(cluster.vm, homes)):
+        wishes = list_wishes(cluster, vm)
+        arrivals.update((vm.id, each.node) for each in wishes if each.kind is ConstraintKind.PREFER)
+    held = find_held(cluster, homes)
+    return tuple(vm for vm, home in homes.items() if (vm, home) in arrivals and vm not in held)
