@@ -6,6 +6,7 @@ import asyncio
 import re
 import time
 from contextlib import suppress
+from textwrap import shorten
 from typing import TypeAlias
 
 import asyncssh
@@ -22,6 +23,8 @@ Session: TypeAlias = "asyncssh.SSHClientProcess[bytes] | MasterSession"
 
 _ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)( with setpriv)?\n")
 _LONGEST_PREFACE_BYTES = 65536
+_LONGEST_QUOTE = 120
+"""tcsh complains about each line of a script."""
 _CLOSED_WITHIN_S = 5.0
 
 
@@ -105,9 +108,9 @@ class SshProcess:
             said = (self._stdout.preface + self._stderr.preface).decode(errors="replace")
             raise NotPermitted(
                 "its login shell did not run the command"
-                f" ({cite(' '.join(said.split())) or 'no output'})",
-                fix="check the login shell there, its start-up files, ForceCommand in sshd_config,"
-                " and `command=` in authorized_keys",
+                f" ({cite(shorten(said, _LONGEST_QUOTE, placeholder=' …')) or 'no output'})",
+                fix="check the login shell there (csh and tcsh do not work), its start-up files,"
+                " ForceCommand in sshd_config, and `command=` in authorized_keys",
             )
         return status
 

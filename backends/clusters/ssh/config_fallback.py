@@ -17,7 +17,7 @@ _KEYWORDS = (
     *("AddressFamily", "BindAddress", "CanonicalizeHostname", "CertificateFile", "Ciphers"),
     *("ConnectTimeout", "GSSAPIAuthentication", "HostKeyAlias", "IdentitiesOnly"),
     *("IdentityAgent", "IdentityFile", "KexAlgorithms", "MACs", "PKCS11Provider"),
-    *("ProxyCommand", "ProxyJump", *_IN_ONE_LINE),
+    *("ProxyCommand", "ProxyJump", "PubkeyAuthentication", *_IN_ONE_LINE),
 )
 _DEFAULT_IDENTITIES = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
 _FAMILIES = {socket.AF_INET: "inet", socket.AF_INET6: "inet6", socket.AF_UNSPEC: "any"}

@@ -153,4 +153,6 @@ def _configuration(settings: Settings) -> str:
         lines = [f"Ciphers {','.join(sorted(ciphers, key=lambda each: each not in _FAST_CIPHERS))}"]
     for keyword in _LEFT_TO_ASYNCSSH:
         lines += [f"{keyword} {value}" for value in settings.all(keyword)]
+    if settings.get("pubkeyauthentication") in ("no", "false"):
+        lines.append("pubkeyauthentication no")  # Older releases of asyncssh refuse other values.
     return "\n".join(lines) + "\n"
