@@ -131,6 +131,10 @@ class Backend(ABC):
         """Why this login cannot run commands on the node, however often it tries."""
         return None
 
+    def list_missing_ssh_lines(self) -> list[str]:
+        """The lines that ~/.ssh/config lacks for the nodes to which no login was found."""
+        return []
+
     async def require_permission(self, commands: Sequence[Command]) -> str | None:
         """See `Writer.require_permission`."""
         writer = self.writer

@@ -142,6 +142,9 @@ class LiveBackend(Backend):
             return error.what if is_denial(error) else None
         return None
 
+    def list_missing_ssh_lines(self) -> list[str]:
+        return self._host_pool.list_missing_lines()
+
     async def show_life(self, run: str, *, is_running: bool) -> None:
         await self._signs.give(run, is_running=is_running)
 

@@ -130,7 +130,9 @@ class PacemakerWatcher:
         live = reading.cluster
         if newest.lacks_majority(live) and not newest.runs_vms(live):
             newest.require_current(reading, await self._fetch_newest(reading))
-        await self._accept(host, replace(reading, host=node) if node else reading)
+        if node is not None:
+            host, reading = self._host_pool.host(node), replace(reading, host=node)
+        await self._accept(host, reading)
 
     async def open_elsewhere(self, saved: PacemakerState) -> bool:
         """Start with any node of a saved CIB that runs Pacemaker. If there is none, return `False`;

@@ -67,7 +67,10 @@ async def dial(
         client = Client(way, await asyncio.to_thread(read_known_hosts), Dialogue(login, way))
         try:
             connection = await _attempt(login, way, client, through)
-            connection.set_extra_info(is_repeatable=client.dialogue.is_repeatable)
+            connection.set_extra_info(
+                is_repeatable=client.dialogue.is_repeatable,
+                has_answered=client.dialogue.has_answered,
+            )
             return connection
         except (HostKeyUnknown, HostKeyChanged) as error:
             # A ProxyCommand may write the key into a known hosts file, as that of FreeIPA does.

@@ -6,10 +6,12 @@ import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backends.backend import Console
+from backends.clusters.ssh import node_name
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.import_asyncssh import import_asyncssh
 from backends.clusters.ssh.local import LocalHost
@@ -17,11 +19,12 @@ from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.process_io import Process
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
-from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
+from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable, VmferryError
 from backends.model.replace import replace
 from backends.model.text import with_reason
 
 if TYPE_CHECKING:
+    from backends.clusters.ssh.node_host import NodeHost
     from backends.clusters.ssh.remote import SshHost
 
 _STAGGER_S = 0.3
@@ -40,8 +43,10 @@ class HostPool:
         self._login = login
         self._log = log
         self._given = [Address.parse(host) for host in hosts]
-        self._entries: dict[Address, Host] = {}
+        self._entries: dict[Address, SshHost] = {}
         self._nodes: dict[str, Host] = {}
+        self._sought: dict[str, NodeHost] = {}
+        """Those of `_nodes` that are reached by way of the given hosts."""
         self._jumps: dict[tuple[str, ...], SshHost] = {}
         self._user = next((address.user for address in self._given if address.user), None)
 
@@ -53,7 +58,7 @@ class HostPool:
         """
         if not self._given:
             return self._local()
-        entries = [self._entry(address) for address in self._given]
+        entries = self._list_entries()
         for entry in entries:
             if entry.connected:
                 return entry
@@ -68,6 +73,8 @@ class HostPool:
                 await start(host)
                 break
             except ClusterStopped as stopped:
+                if not self._given:
+                    await self._register_local(host)
                 left = [each for each in left if self._entry(each) is not host]
                 try:
                     host = await _first_connected([self._entry(each) for each in left])
@@ -76,6 +83,13 @@ class HostPool:
         self._given.sort(key=lambda each: self._entry(each) is not host)
         if self._login.credentials.expects_prompts:
             await self._finish_logins()
+
+    async def _register_local(self, host: Host) -> None:
+        """Find out which node this machine is, although Pacemaker cannot tell."""
+        with suppress(VmferryError):
+            answer = await host.run(node_name.COMMAND)
+            if node := node_name.parse_introduction(answer.stdout.decode(errors="replace")).node:
+                self.register(node, host)
 
     async def _finish_logins(self) -> None:
         """Let the nodes ask before anything is printed, or is asked of them with a time limit."""
@@ -87,8 +101,8 @@ class HostPool:
     def host(self, node: str) -> Host:
         """Return the host of a cluster node.
 
-        If it cannot be reached directly, the connection goes through the first given host that
-        answers.
+        `NodeFinder` chooses its login. If it cannot be reached directly, the connection goes
+        through the first given host that answers.
         """
         if node not in self._nodes:
             self._nodes[node] = self._make(node)
@@ -96,7 +110,19 @@ class HostPool:
 
     def register(self, node: str, host: Host) -> None:
         """Record that `host` is this node, so that the node gets no second connection."""
-        self._nodes[node] = host
+        entry = next((each for each in self._entries.values() if each is host), None)
+        if entry is not None:
+            entry.record_node(node)
+            self.host(node)
+        if entry is not None and node in self._sought:
+            self._sought[node].adopt(entry)
+        else:
+            self._nodes[node] = host
+
+    def list_missing_lines(self) -> list[str]:
+        """Return the lines that the SSH configuration lacks for nodes that were not found."""
+        hosts = (self._sought[node] for node in sorted(self._sought))
+        return [line for host in hosts for line in host.finder.missing_lines]
 
     async def close(self) -> None:
         """Disconnect from every machine."""
@@ -107,14 +133,21 @@ class HostPool:
     def _make(self, node: str) -> Host:
         if not self._given and node in _own_names():
             return self._local()
-        for address, given in self._entries.items():
-            if address.host == node and given.connected:
-                return given
         try:
             address = Address(node, self._user)
         except BadConfiguration:
             return UnreachableHost(node, self._log)
-        return self._ssh(address, entry=self.first_reachable if self._given else None)
+        if not self._given:
+            return self._ssh(address)
+        import_asyncssh()
+        from backends.clusters.ssh.finder import NodeFinder
+        from backends.clusters.ssh.node_host import NodeHost
+
+        make = partial(self._ssh, entry=self.first_reachable)
+        finder = NodeFinder(address, self._login, self._list_entries, make)
+        host = NodeHost(address, self._login, self._log, jump=self._jump, finder=finder)
+        self._sought[node] = host
+        return host
 
     def _local(self) -> Host:
         name = socket.gethostname().partition(".")[0]
@@ -124,7 +157,10 @@ class HostPool:
             )
         return self._nodes[name]
 
-    def _entry(self, address: Address) -> Host:
+    def _list_entries(self) -> list[SshHost]:
+        return [self._entry(address) for address in dict.fromkeys(self._given)]
+
+    def _entry(self, address: Address) -> SshHost:
         if address not in self._entries:
             self._entries[address] = self._ssh(address)
         return self._entries[address]

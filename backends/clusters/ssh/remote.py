@@ -13,7 +13,7 @@ from pathlib import Path
 import asyncssh
 
 from backends.backend import Console
-from backends.clusters.ssh import control_master
+from backends.clusters.ssh import control_master, node_name
 from backends.clusters.ssh.backoff import Backoff
 from backends.clusters.ssh.channels import (
     Connection,
@@ -24,8 +24,10 @@ from backends.clusters.ssh.channels import (
 )
 from backends.clusters.ssh.control_master import ControlMaster
 from backends.clusters.ssh.dial import Route, close_connection, dial, is_repeatable, route
+from backends.clusters.ssh.guesses import Candidate
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.login import Address, Login
+from backends.clusters.ssh.node_name import Introduction
 from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.sessions import RAISE_THE_LIMIT, Purpose, Request, Sessions
 from backends.clusters.ssh.shell import open_local, open_remote
@@ -37,6 +39,7 @@ from backends.model.errors import (
     HostUnknown,
     LoginAbandoned,
     LoginRefused,
+    TimedOut,
     Unreachable,
     VmferryError,
 )
@@ -51,6 +54,8 @@ _KILL_S = 5.0
 _OPEN_S = 10.0
 _REFUSED_PAUSE_S = 60.0
 """Seconds before a refused login is tried again: tools such as fail2ban count failed logins."""
+_REFUSED_GUESS_PAUSE_S = 300.0
+_INTRODUCTION_S = 15.0
 
 
 class SshHost(Host):
@@ -68,7 +73,7 @@ class SshHost(Host):
         *,
         jump: Callable[[tuple[str, ...]], SshHost],
         via: SshHost | None = None,
-        entry: Callable[[], Awaitable[Host]] | None = None,
+        entry: Callable[[], Awaitable[Host | None]] | None = None,
         backoff: Backoff | None = None,
     ) -> None:
         super().__init__(address.host, log, sudo=login.sudo, credentials=login.credentials)
@@ -90,6 +95,54 @@ class SshHost(Host):
         self._closed = False
         self._setpriv_works_on: Connection | None = None
         """Known for one connection only: the next may lead to another machine."""
+        self._candidate: Candidate | None = None
+        self._introduced: Connection | None = None
+        self._introducing = asyncio.Lock()
+        self.introduction: Introduction | None = None
+        """What the machine said of itself when it was last asked."""
+        self.route: Route | None = None
+        """The settings of the last login that succeeded."""
+
+    @property
+    def needs_only_keys(self) -> bool:
+        """Whether the last login is known to have needed no password or code."""
+        if self._connection is None or isinstance(self._connection, ControlMaster):
+            return False
+        return not self._connection.get_extra_info("has_answered")
+
+    def follow(self, candidate: Candidate) -> None:
+        """Log in with these settings. Unless they are a guess, they are read anew afterwards."""
+        self._candidate = candidate
+
+    def allow_detour(self, entry: Callable[[], Awaitable[Host | None]]) -> None:
+        self._entry = entry
+
+    def record_node(self, node: str) -> None:
+        """Record that the present connection leads to this node."""
+        self._introduced, self.introduction = self._connection, Introduction(node)
+
+    async def introduce(self, connection: Connection) -> Introduction:
+        """Return which node this connection leads to. Raises `Unreachable` or `NotPermitted`."""
+        async with self._introducing:
+            said = self.introduction
+            if said is None or said.node is None or self._introduced is not connection:
+                said = await self._ask_name()
+            if connection.is_closed():
+                raise self._lost()  # The answer may have come over the next one.
+            self._introduced, self.introduction = connection, said
+            return said
+
+    async def _ask_name(self) -> Introduction:
+        try:
+            # Without sudo if possible, since that may have to ask for a password.
+            answer = await self._run(node_name.COMMAND, b"", _INTRODUCTION_S, False, None)
+            said = node_name.parse_introduction(answer.stdout.decode(errors="replace"))
+            if said.node is None and self.uses_sudo:
+                answer = await self.run(node_name.COMMAND, timeout_s=_INTRODUCTION_S)
+                said = node_name.parse_introduction(answer.stdout.decode(errors="replace"))
+        except TimedOut as error:
+            raise Unreachable(error.what, where=error.where, fix=error.fix) from None
+        return said
 
     @property
     def connected(self) -> bool:
@@ -119,16 +172,16 @@ class SshHost(Host):
     async def find_access(self) -> Access:
         await self.connect()  # only that shows whether the direct way works
         through = None
-        if self._through_entry and self._entry is not None:
-            entry = await self._entry()
+        if self._through_entry and self._entry is not None and (entry := await self._entry()):
             through = await entry.find_access()
+        guess = self._candidate
         return Access(
             self._address.host,
             user=self._login.user or self._address.user,
             port=self._address.port,
-            identity=self._login.identity,
+            identity=self._login.identity or (guess.identity if guess else None),
             ssh_config=self._login.ssh_config,
-            known_hosts=self._login.known_hosts,
+            known_hosts=self._login.known_hosts or (guess.known_hosts if guess else None),
             through=through,
             uses_sudo=self.uses_sudo,
         )
@@ -166,6 +219,15 @@ class SshHost(Host):
             return await asyncio.shield(self._try_once())
         return await asyncio.shield(self._attempt)
 
+    async def connect_now(self) -> Connection:
+        """Like `connection`, for a caller that makes its own pauses. Only that after a refused
+        login is kept."""
+        if not isinstance(self._failure, LoginRefused):
+            self._backoff.next_at = 0.0
+        elif self._backoff.remaining_s(time.monotonic()):
+            raise copy.copy(self._failure)
+        return await self.connection()
+
     def _try_once(self) -> asyncio.Task[Connection]:
         self._attempt = asyncio.create_task(self._try_in_time())
         self._attempt.add_done_callback(self._settle)
@@ -181,13 +243,16 @@ class SshHost(Host):
         if self._background:
             # Commands whose context was just left may end by themselves, or have to be killed.
             await asyncio.wait(self._background, timeout=2 * _GRACE_S)
+        await self._disconnect()
+        await super().close()
+
+    async def _disconnect(self) -> None:
         if self._sessions is not None:
             await self._sessions.close()
         if isinstance(self._connection, ControlMaster):
             await self._connection.detach()
         elif self._connection is not None:
             await close_connection(self._connection, _GRACE_S)
-        await super().close()
 
     @asynccontextmanager
     async def forward(self, remote_socket: str) -> AsyncIterator[Path]:
@@ -243,7 +308,9 @@ class SshHost(Host):
             self._in_background(self._end(sessions, request, starting))
 
     async def _current_sessions(self) -> Sessions:
-        main = await self.connection()
+        return self._sessions_of(await self.connection())
+
+    def _sessions_of(self, main: Connection) -> Sessions:
         if self._sessions is not None:
             if self._sessions.main is main:
                 return self._sessions
@@ -256,7 +323,7 @@ class SshHost(Host):
 
     async def _connect_again(self, main: asyncssh.SSHClientConnection) -> Connection:
         """Open another connection to the machine of `main`, with the secrets that are known."""
-        way = await asyncio.to_thread(route, self._login, self._address)
+        way = await self._read_route()
         with timed(self.name, "login"):
             other = await self._log_in(replace(way, may_prompt=False))
         assert not isinstance(other, ControlMaster)
@@ -323,16 +390,26 @@ class SshHost(Host):
         try:
             async with self._login.credentials.timeout(limit_s):
                 with timed(self.name, "login"):
-                    return await self._try()
+                    way = await self._read_route()
+                    connection = await self._try(way)
         except TimeoutError:
             raise Unreachable(
                 f"no connection was made within {limit_s:g} s",
                 where=self.name,
                 fix="check ProxyJump in the SSH configuration",
             ) from None
+        self.route = way
+        return connection
 
-    async def _try(self) -> Connection:
-        way = await asyncio.to_thread(route, self._login, self._address)
+    async def _read_route(self) -> Route:
+        candidate = self._candidate
+        if candidate is None:
+            return await asyncio.to_thread(route, self._login, self._address)
+        if not candidate.is_guess:
+            self._candidate = None
+        return candidate.way
+
+    async def _try(self, way: Route) -> Connection:
         master = await ControlMaster.attach(way.control_path) if way.control_path else None
         if master is None:
             return await self._log_in(way)
@@ -373,6 +450,8 @@ class SshHost(Host):
     async def _second_way(self, way: Route, direct: Unreachable) -> Connection:
         assert self._entry is not None
         entry = await self._entry()
+        if entry is None:
+            raise direct
         try:
             connection = await self._dial(way, entry)
         except Unreachable as error:
@@ -407,8 +486,13 @@ class SshHost(Host):
             if self._failure is None:
                 self._failing_since = time.time()
             self._failure = error
-            least_s = _REFUSED_PAUSE_S if isinstance(error, LoginRefused) else 0.0
+            least_s = self._pause_after_refusal_s() if isinstance(error, LoginRefused) else 0.0
             self._backoff.failed(time.monotonic(), least_s=least_s)
+
+    def _pause_after_refusal_s(self) -> float:
+        if self._candidate is not None and self._candidate.is_guess and self.route is None:
+            return _REFUSED_GUESS_PAUSE_S
+        return _REFUSED_PAUSE_S
 
     def _still(self, failure: VmferryError, pause_s: float) -> VmferryError:
         since = time.strftime("%H:%M:%S", time.localtime(self._failing_since))

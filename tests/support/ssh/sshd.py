@@ -26,6 +26,7 @@ class Server:
         self.environment = environment
         self.names: dict[str, int] = {}
         """Ports of the hosts that are known from here, to those who jump through."""
+        self.address = "127.0.0.1"
         self.port = 0
         self.attempts = 0
         self.logins = 0
@@ -41,7 +42,7 @@ class Server:
 
     async def start(self) -> None:
         self._acceptor = await asyncssh.listen(
-            "127.0.0.1",
+            self.address,
             self.port,
             server_factory=lambda: _Login(self),
             server_host_keys=[self.key],

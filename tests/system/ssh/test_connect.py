@@ -123,6 +123,8 @@ async def test_a_node_that_cannot_be_reached_from_here_is_reached_through_the_fi
 ) -> None:
     beta = await serve()
     name = NOWHERE if why == "unresolved" else "beta"
+    site.program("crm_node", 'echo "${NODE:-alpha}"')
+    beta.environment = {**site.environment, "NODE": name}
     if why == "refused":
         refused(site, name)
         site.say(f"Host {name}", f"  HostKeyAlias {name}")
@@ -355,10 +357,10 @@ async def test_a_login_that_succeeds_while_the_host_is_closed_is_ended(
 
     monkeypatch.setattr(dial.Client, "login_ended", login_ended)
     monkeypatch.setattr(dial, "_acknowledge_soon", opened.append)
-    host = connect("alpha").host("alpha")
-    connecting = asyncio.create_task(host.connection())
+    pool = connect("alpha")
+    connecting = asyncio.create_task(pool.host("alpha").connection())
     await logged_in.wait()
-    await host.close()
+    await pool.close()
     await asyncio.wait([connecting])
     assert [each.is_closed() for each in opened] == [True]
 

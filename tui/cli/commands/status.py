@@ -79,6 +79,7 @@ def status(session: Session, moves: bool, as_json: bool) -> int:
         for stage in list_stages(cluster, power):
             say(f"{stage.status.glyph} {stage.name:<10} {stage.text}")
         say("")
+    _show_missing_logins(backend.list_missing_ssh_lines())
     require_pacemaker(cluster)  # The tables would show a saved CIB as the present.
     _show(cluster, assessment, known.errors, moves=moves)
     if not moves and cluster.vms:
@@ -91,6 +92,13 @@ async def _query(backend: Backend, *, moves: bool) -> tuple[Cluster, HealthInput
     async with backend:
         cluster, known = await collect_facts(backend, await backend.settled())
         return cluster, await with_moves(backend, known) if moves else known
+
+
+def _show_missing_logins(lines: Sequence[str]) -> None:
+    if lines:
+        say("# Put this at the top of ~/.ssh/config, and correct it until `ssh NODE` gets in.")
+        for line in (*lines, ""):
+            say(line)
 
 
 def _list_problems(cluster: Cluster, health: Health) -> list[Problem]:
