@@ -207,8 +207,7 @@ class Sender(Waiter, frozen=True):
     async def _has_taken_effect(self, write: Write) -> bool:
         """Return whether the present CIB already contains the write's edits."""
         cib = await self.backend.configuration()
-        edits = write.edits or write.safeguard_edits
-        missing, _ = await run_in_thread(self._make_patch, write, cib, edits)
+        missing, _ = await run_in_thread(self._make_patch, write, cib, write.all_edits)
         return missing is None
 
     async def _send_tool_command(self, command: Command, stage: Stage) -> None:
