@@ -81,9 +81,9 @@ def _is_trace_of_rescue(event: Entry, vm: str) -> bool:
 def _explain_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
     """Return an explanation whose only event is the operator's abort."""
     vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
-    text = f"you aborted {what}: its guest was not restarted"
+    text = f"you aborted {what}"
     if vm is not None and vm.node == intent.target:
-        text = f"you tried to abort {what}, but it had arrived: its guest was not restarted"
+        text = f"you tried to abort {what}, but it had arrived"
     told = Entry(
         intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target
     )
