@@ -31,7 +31,7 @@ def summarize(checklist: Checklist, now: float) -> str:
 def _describe_done(trips: Sequence[Trip], took: str) -> Iterator[str]:
     """Count the VMs that moved live, and name those that restarted or stopped as confirmed."""
     done = [trip for trip in trips if trip.status is Status.DONE]
-    live = [trip for trip in done if trip.was_live]
+    live = [trip for trip in trips if trip.was_live and trip.status in (Status.DONE, Status.FAILED)]
     vms = "VM" if len(trips) == 1 else "VMs"
     yield f"{len(live)} of {len(trips)} {vms} moved live in {took}{_describe_pause(live)}"
     for text in dict.fromkeys(trip.text for trip in done if not trip.was_live):
@@ -41,8 +41,12 @@ def _describe_done(trips: Sequence[Trip], took: str) -> Iterator[str]:
 
 def _describe_shortfalls(trips: Sequence[Trip]) -> Iterator[str]:
     """Name the VMs whose moves did not end as planned, grouped by what became of them."""
+    later = [trip.name for trip in trips if trip.was_live and trip.status is Status.FAILED]
+    if later:
+        yield f"{some_of(later)} failed afterwards"
+    others = [trip for trip in trips if trip.name not in later]
     for status, wording in _SHORTFALLS.items():
-        if names := [trip.name for trip in trips if trip.status is status]:
+        if names := [trip.name for trip in others if trip.status is status]:
             yield wording.format(some_of(names))
 
 

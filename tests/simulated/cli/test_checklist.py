@@ -126,3 +126,10 @@ def test_the_output_of_a_silent_update_stays_in_view():
     silence = Progress("", Stage.CHANGING, "updating alpha, no output", turn=TurnStep("alpha"))
     checklist = advance(advance(Checklist(), output, cluster), silence, cluster)
     assert (checklist.nodes[0].text, checklist.output) == ("updating, no output", ("Unpacking",))
+
+
+def test_the_summary_counts_a_live_move_whose_guest_has_failed_since():
+    moved = Trip("web1", status=Status.DONE, was_live=True)
+    failed = Trip("web2", status=Status.FAILED, was_live=True)
+    said = summarize(Checklist(vms=(moved, failed)), 9.0)
+    assert said == "2 of 2 VMs moved live in 9 s; web2 failed afterwards"
