@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from backends.clusters.simulated import World
 from backends.clusters.simulated.generator import generate
-from backends.clusters.simulated.state import MiB, State
+from backends.clusters.simulated.state import Guest, MiB, State
 from backends.doctor.checks.storage import drbd
 from backends.doctor.checks.storage.disks import PLACES
 from support.storage import replicas
@@ -18,6 +18,9 @@ VM, DEPENDENT, OTHER, NEIGHBOUR, STOPPED = NAMES = ("web1", "app1", "db", "web2"
 """`VM` is the one that operations are about. Its disk is on DRBD."""
 WITH_DEPENDENT, WITHOUT_DEPENDENT = PLAIN_SEEDS = (0, 1)
 """The clusters on which every single disturbance is tried. Nothing in them is left to chance."""
+STAYING = "vault"
+"""The sixth VM of every eighth cluster. It has to stay on the source, whose storage it uses."""
+_DISKS = "shared-storage"
 _OVERLAY = "/srv/overlay.qcow2"
 _OVERLAY_DISK = (
     "<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>"
@@ -41,7 +44,7 @@ class Roles(NamedTuple):
     stopped: str = STOPPED
 
 
-def build(seed: int, now: float) -> tuple[World, Roles]:
+def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Roles]:
     chance = random.Random(seed)
     nodes = 3 if seed in PLAIN_SEEDS else chance.choice((2, 3, 3, 4))
     state = generate(nodes, 5, seed, now - _SETTLED_S, NAMES)
@@ -61,6 +64,8 @@ def build(seed: int, now: float) -> tuple[World, Roles]:
     by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")
     world.live_through(iter([_SETTLED_S]))
     source = state.guests[VM].host or "alpha"
+    if seed % 8 == 5 and not is_outage:  # power cuts bring obstacles of their own
+        _add_staying_vm(world, source, kind=seed // 8 % 3)
     others = [name for name in state.hosts if name != source]
     if seed % 2 == 0:  # the first node is the DC, which would always be the source
         state.hosts = {others[-1]: state.hosts[others[-1]], **state.hosts}
@@ -84,6 +89,24 @@ def _draw_traits(state: State, chance: random.Random) -> None:
             guest.preferences = {chance.choice(nodes): chance.choice((50, 500))}
         if chance.random() < 0.15:
             guest.dirty_rate_bytes_per_s = 0.8 * _LINK
+
+
+def _add_staying_vm(world: World, node: str, kind: int) -> None:
+    """Add a VM that is in maintenance mode (0), unmanaged (1), or blocked (2)."""
+    state = world.state
+    guest = Guest(STAYING, STAYING, 1, 256 * MiB, 5, 2 * MiB, 64 * MiB, needs=(_DISKS,))
+    guest.preferences, guest.on_fail = {node: 50}, "block"
+    state.guests[STAYING], state.clones[_DISKS] = guest, frozenset(state.hosts)
+    state.touch(guest)
+    state.configured()
+    world.live_through(iter([_SETTLED_S]))
+    if kind == 2:
+        world.fail_next_migration(STAYING)
+        by_hand(world, f"crm_resource --ban -r {STAYING} -N {node}")
+    else:
+        name, value = ("is-managed", "false") if kind else ("maintenance", "true")
+        by_hand(world, f"crm_resource -r {STAYING} -m -p {name} -v {value}")
+    world.live_through(iter([_SETTLED_S]))
 
 
 def by_hand(world: World, line: str) -> None:

@@ -35,6 +35,7 @@ class Reason(StrEnum):
     DISTURBED = "a recent disturbance touched the goal"
     HARMED = "a guest or a node of the operation came to harm by accident"
     BARE_COMMAND_FAILS = "the bare command would have failed or done harm"
+    STAYING_VM = "the goal needed the stop of a VM that Pacemaker leaves alone"
     NO_FREE_MOVE = "the VM could not have moved freely"
     NOTHING_TO_DO = "the goal was reached before vmferry began"
     NO_LIBVIRT = "libvirt could not be asked to end its job"

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import Stage
+from simulation.clusters import STAYING
 from simulation.excuses import Limit, Reason
 from simulation.foresight import foresee
 from simulation.obstacles import ORDERS, VMFERRY
@@ -102,6 +103,9 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
     is_idle = not trial.conduct[process].touched and not outset.state.busy
     if is_idle and trial.operation.bare and goal(outset.state, trial.roles):
         return Reason.NOTHING_TO_DO
+    needs_empty_source = trial.operation.needs_all_vms or trial.operation.fences_source
+    if needs_empty_source and STAYING in outset.state.guests:
+        return Reason.STAYING_VM
     for harm, excuse in trial.referee.excused.items():
         is_recent = not trial.obstacles.has_expired(trial.witness.harms[harm])
         if is_recent and harm.victim in scope and excuse.reason is not Reason.CONSENT:

@@ -219,6 +219,11 @@ FAULTS_WITH_A_CASE = {
         f"1 evacuate {OPEN_PLAN} backup-begins@1",
         "has needlessly left web2",
     ),
+    "an order is trusted to protect a VM that has to stay": (
+        {"operations.checks.unmounts._list_stops_below": lambda *_: ()},
+        "5 evacuate",
+        "vault was ended without a shutdown",
+    ),
     "a latecomer is not protected": (
         {"operations.sending.run.forecast_migrations": _forecast_only_planned},
         f"1 evacuate {OPEN_PLAN} hand-brings-other@1 other-copy-fails@1",

@@ -102,7 +102,7 @@ class Trial:
     def __init__(self, case: Case, home: Path, operation: Operation | None = None) -> None:
         self.case, self.operation = case, operation or OPERATIONS[case.operation]
         self.result, self._due = Result(case._replace(strikes=())), list(case.strikes)
-        self.world, self.roles = clusters.build(case.seed, EPOCH)
+        self.world, self.roles = clusters.build(case.seed, EPOCH, is_outage=operation is not None)
         self.operation.setup(self.world, self.roles)
         self.state = self.world.state
         self._epoch = self.state.now

@@ -4,6 +4,7 @@ some VMs with their services."""
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from backends.clusters.simulated.state import Guest, State
 from backends.model.plan import Action, ActionKind
@@ -63,7 +64,7 @@ def _primitive(
     unmanaged = (meta.get("is-managed", above.get("is-managed")) or "").casefold() in _FALSE
     if state.meta and _is_disabled(state, name, parent):  # it stops after the VMs that need it
         users = (g for g in state.guests.values() if parent and parent in (g.group, *g.needs))
-        used = {guest.host for guest in users}
+        used = {guest.host for guest in users if not guest.is_left_alone}
         nodes = [node for node in nodes if node in used]
     return Resource(
         name,
@@ -91,8 +92,34 @@ def has_to_stop(state: State, guest: Guest) -> bool:
     return bool(state.meta) and _is_disabled(state, guest.group, *guest.companions, *guest.needs)
 
 
+def _list_unwanted(state: State, guest: Guest) -> Iterator[tuple[str, str]]:
+    """The clones that Pacemaker stops under this guest, each with the node. It waits only for the
+    VMs that it can stop or move."""
+    if not guest.needs or not guest.is_left_alone or state.maintenance:
+        return
+    for node, clone in product(guest.runs_on, guest.needs):
+        host, instance = state.hosts[node], instance_of(clone)
+        is_unwanted = host.stands_by or _is_disabled(state, instance, clone)
+        is_managed = _primitive(state, instance, "", clone, []).managed and not host.maintenance
+        if is_unwanted and is_managed and host.online:
+            yield clone, node
+
+
+def list_without_storage(state: State) -> Iterator[tuple[Guest, str]]:
+    """The guests under which a clone has stopped by now, each with its node."""
+    for guest in state.guests.values():
+        for clone, node in _list_unwanted(state, guest):
+            if all(each.is_left_alone for each in state.on(node) if clone in each.needs):
+                yield guest, node
+
+
 def starts_and_stops(before: State, after: State) -> Iterator[Action]:
-    """What new target roles do to the fence device and the clones. Groups follow their VMs."""
+    """What new target roles do to the fence device and the clones. Groups follow their VMs. Of the
+    clones that a standby stops, only those under a guest that stays are listed."""
+    for guest in after.guests.values():
+        for clone, node in _list_unwanted(after, guest):
+            if after.hosts[node].stands_by and not before.hosts[node].stands_by:
+                yield Action(ActionKind.STOP, instance_of(clone), node)
     if before.meta == after.meta or after.maintenance:
         return
     for old, new in zip(resources(before), resources(after), strict=True):

@@ -142,7 +142,7 @@ def place(state: State, placement: Placement) -> dict[str, str | None]:
 
 def is_free(state: State, guest: Guest, here: str | None) -> bool:
     """Whether Pacemaker may act on the VM now."""
-    if not guest.managed or guest.maintenance or guest.blocked:
+    if guest.is_left_alone:
         return False
     if here is not None and here in state.hosts:
         host = state.hosts[here]
@@ -237,7 +237,7 @@ def _best(
     targets: Mapping[str, str | None],
     usage: _NodeUsage,
 ) -> str | None:
-    if guest.maintenance or guest.blocked or not guest.managed:
+    if guest.is_left_alone:
         return here
     if has_to_stop(state, guest) or any(_is_unrunnable(state, targets, vm) for vm in guest.after):
         usage.move(guest, here, None)

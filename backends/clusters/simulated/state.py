@@ -288,6 +288,11 @@ class Guest(Struct):
         self.has_died = self.host is not None and not places
 
     @property
+    def is_left_alone(self) -> bool:
+        """Whether Pacemaker neither stops nor moves it."""
+        return not self.managed or self.maintenance or self.blocked
+
+    @property
     def needs_recovery(self) -> bool:
         """Whether Pacemaker considers the VM failed, or active on two nodes."""
         return self.failed or self.half_on is not None

@@ -16,7 +16,8 @@ def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iter
     state = copy_for_commands(original)
     pending = _decide(state)
     for step in steps:
-        before = replace(state, meta=dict(state.meta))
+        hosts = {name: replace(host) for name, host in state.hosts.items()}
+        before = replace(state, meta=dict(state.meta), hosts=hosts)
         for command in step:
             commands.execute(state, command.argv)
             operations.end_probes(state)

@@ -80,6 +80,8 @@ class World:
         if state.unsettled:
             self._settle()
         operations.step(state, TICK_S)
+        for guest, node in resources.list_without_storage(state):
+            operations.end_domain(state, guest, node)  # as the agent of a Filesystem does
         node_faults.step(state)
         cpu_load.step(state, self._tick)
         self.decisions.note(state)
