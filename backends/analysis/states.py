@@ -144,6 +144,19 @@ def immovable_text(vm: VM) -> str | None:
     return None if vm.managed else "unmanaged"
 
 
+def locate_guest(vm: VM) -> tuple[str, ...]:
+    """The nodes on which the VM's guest may be running, by Pacemaker and by libvirt."""
+    nodes = places(vm) or (vm.node,)
+    without_guest = vm.node if vm.missing else None
+    return tuple(node for node in nodes if node is not None and node != without_guest)
+
+
+def has_vanished(vm: VM) -> bool:
+    """Whether libvirt shows that the guest has ended, although Pacemaker counts the VM as
+    active."""
+    return vm.missing and not locate_guest(vm)
+
+
 def is_down(vm: VM) -> bool:
     """Whether it should run, and runs nowhere."""
     runs_nowhere = vm.state is VMState.STOPPED and not vm.found_on

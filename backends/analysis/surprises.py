@@ -15,7 +15,7 @@ from backends.analysis.blame import (
 )
 from backends.analysis.moves.footprint import occupied_bytes
 from backends.analysis.op_history import calls, failed_migration, places, was_started
-from backends.analysis.states import standing_text
+from backends.analysis.states import has_vanished, immovable_text, standing_text
 from backends.model.cluster import LOST, VM, Cluster, Failure, VMState
 from backends.model.text import all_of
 
@@ -165,7 +165,7 @@ class GuestLedger:
 
     def _list_vanished(self) -> list[VM]:
         """List the guests whose end Pacemaker has not noticed yet."""
-        unknown = (vm for vm in self._last.vms if vm.state is VMState.UNKNOWN)
+        unknown = (vm for vm in self._last.vms if vm.state is VMState.UNKNOWN or _is_dead(vm))
         return [vm for vm in unknown if vm.id in self.guests and not self._fate(vm.id)]
 
     def _has_ended_itself(self, vm: VM) -> bool:
@@ -186,7 +186,14 @@ class GuestLedger:
             return "was stopped"
         if vm.state in (VMState.FAILED, VMState.BLOCKED) and failed_migration(vm) is None:
             return "has failed, and may have stopped"
+        if _is_dead(vm) and not self._last.migration(name) and not self._has_ended_itself(vm):
+            return "has lost its guest"
         return None
+
+
+def _is_dead(vm: VM) -> bool:
+    """Return whether the guest has ended, and Pacemaker will neither notice nor recover that."""
+    return has_vanished(vm) and immovable_text(vm) is not None
 
 
 def _is_up(cluster: Cluster, vm: VM) -> bool:

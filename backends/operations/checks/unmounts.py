@@ -16,8 +16,7 @@ from pathlib import PurePosixPath
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.op_history import places
-from backends.analysis.states import immovable_text
+from backends.analysis.states import immovable_text, locate_guest
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.domain.model import Domain
@@ -55,7 +54,8 @@ async def add_killed_guests(backend: Backend, transitions: Sequence[Transition])
     resource that it uses."""
     cluster = backend.cluster
     actions = [action for transition in transitions for action in transition]
-    nodes = {vm.id: _locate_guest(vm) for vm in cluster.vms}
+    lost = {node.name for node in cluster.nodes if node.state in LOST}  # No agent runs there.
+    nodes = {vm.id: {*locate_guest(vm)} - lost for vm in cluster.vms}
     immovable = [vm.id for vm in cluster.vms if nodes[vm.id] and immovable_text(vm)]
     stops = [each for each in actions if _ends_service(cluster, each)]
     has_unmount = any(_is_unmount(cluster, each) for each in stops)
@@ -78,15 +78,8 @@ async def add_killed_guests(backend: Backend, transitions: Sequence[Transition])
                 killed = await _find_killed(backend, unmount, mounts, exposed) | killed
         actions += (_apply_kill(action, killed.pop(action.resource, None)) for action in transition)
         actions += killed.values()
-        nodes |= {name: (target,) if target else () for name, target in handled.items()}
+        nodes |= {name: {target} if target else set() for name, target in handled.items()}
     return actions
-
-
-def _locate_guest(vm: VM) -> tuple[str, ...]:
-    """Return the nodes on which the VM's guest may be running."""
-    nodes = places(vm) or (vm.node,)
-    without_guest = vm.node if vm.missing else None
-    return tuple(node for node in nodes if node is not None and node != without_guest)
 
 
 def _ends_service(cluster: Cluster, action: Action) -> bool:
@@ -210,7 +203,7 @@ def _list_exposed(
     `handled`: the resources on which Pacemaker acts in the same transition."""
     mount, exposed = mounts[unmount.primitive], []
     for vm in cluster.vms:
-        present = _locate_guest(vm)
+        present = locate_guest(vm)
         if unmount.source not in nodes[vm.id] or not present:
             continue
         if vm.id in mount.ordered and (vm.id in handled or _is_leaving(vm)):

@@ -7,8 +7,10 @@ from contextlib import suppress
 from typing import Self
 
 from backends.analysis.hosts import find_acting_nodes
+from backends.analysis.states import immovable_text
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.model.change import Hold
+from backends.model.cluster import Cluster
 from backends.model.consent import AcceptedLoss
 from backends.model.errors import Refused
 from backends.model.plan import Action, Command
@@ -58,7 +60,8 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
 
         actions = await predict_side_effects(self.backend, commands, at_once=True)
         stopped = stopped_guests(self.cluster, actions)
-        if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
+        if unconfirmed := [vm for vm in stopped if vm not in self.stoppable]:
+            names = ", ".join(_name_stopped(self.cluster, vm, actions) for vm in unconfirmed)
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
 
         diverted = await predict_diverted_starts(self.backend, commands)
@@ -132,3 +135,10 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
             for each in holds:
                 wanted, actions = await self._add_releases([each], wanted, actions)
         return wanted, actions
+
+
+def _name_stopped(cluster: Cluster, name: str, actions: Sequence[Action]) -> str:
+    """Return the VM's name. If Pacemaker leaves the VM itself alone, add why its guest ends."""
+    vm = cluster.vm(name)
+    reason = next((each.reason for each in actions if each.resource == name), None)
+    return f"{name} ({reason})" if reason and vm and immovable_text(vm) else name

@@ -274,6 +274,8 @@ async def test_stopped_evacuation_reports_vm_locations_without_failing(
 async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
+    """The standby stops nothing that this guest uses."""
+    backend.world.guest("files").needs = ()
     backend.world.execute(resource_commands.set_meta("files", "is-managed", "false").argv)
     await backend.refresh()
     plan = await plan_evacuation(backend, "charlie")
@@ -282,6 +284,56 @@ async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     assert "charlie is in standby, but files stays on it (unmanaged)" in str(error)
     assert running_on(backend, "charlie") == {"files"}
     assert left_behind(backend) == []
+
+
+MAINTAIN_FILES = resource_commands.set_meta("files", "maintenance", "true").argv
+
+
+@pytest.mark.parametrize("allow_reboot", [False, True])
+async def test_no_standby_stops_the_storage_of_a_vm_that_has_to_stay(
+    backend: SimulatedBackend, journal: Journal, allow_reboot: bool
+) -> None:
+    backend.world.execute(MAINTAIN_FILES)
+    await backend.refresh()
+    reports = await carry_out(
+        evacuate, backend, "charlie", VM_BY_VM, journal, allow_reboot=allow_reboot
+    )
+    assert "files stays on charlie: it is in maintenance mode, and shared-" in reports[-1].text
+    assert running_on(backend, "charlie") == {"files"} and not in_standby(backend, "charlie")
+    assert backend.world.guest("files").runs_on == ("charlie",)
+    assert left_behind(backend) == ["files"]  # in its own maintenance mode
+
+
+@BOTH
+async def test_no_standby_follows_if_a_vm_enters_maintenance_mode_after_the_plan(
+    backend: SimulatedBackend, journal: Journal, way: EvacuationWay
+) -> None:
+    proposal = await propose_evacuation(Context(backend, journal), "charlie", way)
+    backend.world.execute(MAINTAIN_FILES)
+    await backend.refresh()
+    error = await failure_of(confirm_and_run(proposal))
+    assert "charlie is not in standby" in str(error) and "in maintenance mode" in str(error)
+    assert not in_standby(backend, "charlie")
+    assert backend.world.guest("files").runs_on == ("charlie",)
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+async def test_closing_check_names_a_killed_guest_that_pacemaker_counts_as_active(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch, is_blocked: bool
+) -> None:
+    monkeypatch.setattr("backends.operations.checks.unmounts._list_stops_below", lambda *_: ())
+    if is_blocked:
+        backend.world.guest("files").on_fail = "block"
+        backend.world.fail_next_migration("files")
+        backend.world.execute(constraint_commands.move("files", "alpha").argv)
+        await backend.advance(600)
+    else:
+        backend.world.execute(MAINTAIN_FILES)
+        await backend.refresh()
+    error = await failure_of(carry_out(evacuate, backend, "charlie", STANDBY, journal))
+    assert backend.world.guest("files").runs_on == ()
+    assert "files has lost its guest without your consent" in str(error)
+    assert "its guest no longer runs" in str(error)
 
 
 async def test_refused_evacuation_gives_the_reason() -> None:

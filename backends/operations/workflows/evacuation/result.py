@@ -8,7 +8,7 @@ from typing import NoReturn
 
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.op_history import calls, was_started
-from backends.analysis.states import immovable_text, standing_text, state_text
+from backends.analysis.states import has_vanished, immovable_text, standing_text, state_text
 from backends.journal.intents import EvacuationIntent, Evacuee
 from backends.model.cluster import LOST, VM, Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
@@ -175,7 +175,7 @@ def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
 def _name_state(vm: VM) -> str:
     """Return the VM's state in a few words, or why Pacemaker leaves it alone."""
     state = immovable_text(vm) or vm.state.value
-    return f"{state}, and its guest no longer runs" if vm.missing and not vm.found_on else state
+    return f"{state}, and its guest no longer runs" if has_vanished(vm) else state
 
 
 def list_still_on_node(

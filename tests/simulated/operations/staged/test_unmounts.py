@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from backends.analysis.stops import stopped_guests
-from backends.model.cluster import UnmanagedDomain, VMState
+from backends.model.cluster import NodeState, UnmanagedDomain, VMState
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
@@ -109,6 +109,72 @@ ORDER = '<rsc_order id="o" first="fs" then="web1"/>'
 def leave_alone(backend, state="unmanaged", **changes):
     backend.show(partial(with_vm, **IMMOVABLE[state], **changes))
     backend.world.guest("web1").managed = False
+
+
+def add_volume(backend, constraint, *nodes):
+    backend.configure("resources", cibs.vm("lv", None, "", {}, AGENT.replace("Filesystem", "LVM")))
+    backend.configure("constraints", constraint)
+    roles = tuple((node, "Started") for node in nodes or ("alpha", "bravo"))
+    backend.show(lambda now: with_resources(now, replace(service("lv", "alpha"), roles=roles)))
+
+
+AFTER = '<rsc_order id="c" first="lv" then="web1"/>'
+WITH = '<rsc_colocation id="c" rsc="web1" with-rsc="lv" score="INFINITY"/>'
+WITH_PROMOTED = WITH.replace("score", 'with-rsc-role="Promoted" score')
+STOP = Action(ActionKind.STOP, "lv:0", "alpha")
+DEMOTE = replace(STOP, kind=ActionKind.DEMOTE)
+ELSEWHERE = replace(STOP, resource="lv:1", source="bravo")
+
+
+@pytest.mark.parametrize(
+    ("constraint", "actions", "is_killed"),
+    [
+        (AFTER, [STOP], True),
+        (WITH, [STOP], True),
+        (AFTER, [Action(ActionKind.RESTART, "lv", "alpha", "alpha")], True),
+        (WITH_PROMOTED, [DEMOTE], True),
+        (WITH, [DEMOTE], False),
+        (AFTER, [ELSEWHERE], False),
+        (AFTER, [replace(STOP, reason="blocked: unrunnable")], False),
+        (AFTER.replace("web1", "db"), [STOP], False),
+        (AFTER, [MIGRATE, STOP], False),
+    ],
+    ids=[
+        *("ordered", "colocated", "restart", "demotion", "needs no promotion", "on another node"),
+        *("stop is blocked", "not needed", "managed again"),
+    ],
+)
+async def test_vm_that_stays_loses_what_it_needs(backend, constraint, actions, is_killed):
+    add_volume(backend, constraint)
+    leave_alone(backend)
+    assert await list_stopped(backend, actions) == (("web1",) if is_killed else ())
+
+
+async def test_vm_that_stays_needs_the_only_instance_on_another_node(backend):
+    add_volume(backend, AFTER, "bravo")
+    leave_alone(backend)
+    assert await list_stopped(backend, (ELSEWHERE,)) == ("web1",)
+
+
+async def test_guest_that_has_ended_needs_nothing(backend):
+    add_volume(backend, AFTER)
+    leave_alone(backend, missing=True)
+    assert not await list_stopped(backend, (STOP,))
+
+
+async def test_nothing_is_stopped_under_a_guest_on_a_lost_node(backend):
+    add_volume(backend, AFTER)
+    leave_alone(backend)
+    backend.show(partial(with_node, name="alpha", state=NodeState.UNCLEAN))
+    assert not await list_stopped(backend, (STOP,))
+
+
+async def test_optional_order_protects_only_a_vm_that_leaves(backend):
+    mount(backend)
+    attach(backend, file_disk("/vm/web1.img"))
+    backend.configure("constraints", ORDER.replace("/>", ' kind="Optional"/>'))
+    assert await list_stopped(backend, (UNMOUNT,)) == ("web1",)
+    assert not await list_stopped(backend, (MIGRATE, UNMOUNT))
 
 
 @pytest.mark.parametrize("state", IMMOVABLE)
