@@ -7,7 +7,9 @@ from collections.abc import Sequence
 import pytest
 from lxml import etree
 
+from backends.analysis.states import immovable_text
 from backends.analysis.stops import stopped_guests
+from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
@@ -38,7 +40,7 @@ async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
             return None
     said = {*plan.interrupted(EvacuationWay.STANDBY)}
     happened = changed(tools, sent(cib, [away]), vms_of(cib))
-    if said != happened:
+    if _differ(plan.cluster, said, happened):
         return f"{away}: {said}, not {happened}"
     for before, after in (
         (away, back),
@@ -47,11 +49,18 @@ async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
         there = settled(tools, sent(cib, [before]))
         async with RecordedCluster(tools, there) as backend:
             predicted = await predict_side_effects(backend, [after])
-            said = {*stopped_guests(backend.cluster, predicted)}
+            state = backend.cluster
+        said = {*stopped_guests(state, predicted)}
         happened = changed(tools, sent(there, [after]), vms_of(cib))
-        if said != happened:
+        if _differ(state, said, happened):
             return f"{after}: {said}, not {happened}"
     return None
+
+
+def _differ(state: Cluster, said: set[str], happened: set[str]) -> bool:
+    """The scheduler does not list a guest that ends because a resource stops under it."""
+    left_alone = {vm.id for vm in state.vms if immovable_text(vm)}
+    return not happened <= said <= happened | left_alone
 
 
 @pytest.mark.lab
