@@ -18,6 +18,7 @@ from backends.aio.latest import Latest
 from backends.aio.limits import stretch
 from backends.aio.race import cancel
 from backends.analysis.hosts import find_slow_nodes
+from backends.analysis.moves.batches import lifts_ban
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
@@ -397,7 +398,7 @@ class Backend(ABC):
         names = [node.name for node in self.cluster.nodes] if nodes is None else nodes
         cluster = await self._wait_for_hosts(vms, names)
         verdicts = _refusals(cluster, vms, names)
-        if asked := [name for name in names if name not in verdicts]:
+        for asked in _group_targets(cluster, vms, names, verdicts):
             predictions = await self.predict(vms, asked)
             if keep:
                 predictions = {name: replace(p, cleared=None) for name, p in predictions.items()}
@@ -412,13 +413,13 @@ class Backend(ABC):
         cluster = await self.wait_for_answer()
         if refused := _refusals(cluster, vms, nodes):
             yield refused
-        asked = [name for name in nodes if name not in refused]
         anyway: tuple[Action, ...] | None = None
-        async with aclosing(self.predict_each(vms, asked)) as coming:
-            async for predictions in coming:
-                if anyway is None and _concern_others(vms, predictions):
-                    anyway = await self.simulate(())
-                yield _assessed(cluster, vms, predictions, anyway or ())
+        for asked in _group_targets(cluster, vms, nodes, refused):
+            async with aclosing(self.predict_each(vms, asked)) as coming:
+                async for predictions in coming:
+                    if anyway is None and _concern_others(vms, predictions):
+                        anyway = await self.simulate(())
+                    yield _assessed(cluster, vms, predictions, anyway or ())
 
     async def preview_separately(
         self, vms: Sequence[str], nodes: Sequence[str]
@@ -430,7 +431,7 @@ class Backend(ABC):
         # VMs that are refused by the same nodes are asked about together.
         alike: dict[tuple[str, ...], list[str]] = {}
         for vm, refused in verdicts.items():
-            if asked := tuple(name for name in nodes if name not in refused):
+            for asked in _group_targets(cluster, [vm], nodes, refused):
                 alike.setdefault(asked, []).append(vm)
         anyway: tuple[Action, ...] | None = None
         for asked, some in alike.items():
@@ -471,6 +472,18 @@ class Backend(ABC):
         except VmferryError as error:
             return (f"{_NOT_KNOWN}: {error.what}",)
         return told
+
+
+def _group_targets(
+    cluster: Cluster, vms: Sequence[str], nodes: Sequence[str], refused: Collection[str]
+) -> list[tuple[str, ...]]:
+    """The nodes of each question to the scheduler. One from which a VM is banned gets a question
+    of its own, because only a move to that node lifts the ban."""
+    known = [*filter(None, map(cluster.vm, vms))]
+    asked = [name for name in nodes if name not in refused]
+    banned = [name for name in asked if any(lifts_ban(vm, name) for vm in known)]
+    free = tuple(name for name in asked if name not in banned)
+    return [each for each in (free, *((name,) for name in banned)) if each]
 
 
 def _refusals(cluster: Cluster, vms: Sequence[str], nodes: Sequence[str]) -> dict[str, Verdict]:

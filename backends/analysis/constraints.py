@@ -1,4 +1,7 @@
-"""Constraints that look like leftovers of a move or a ban, but were set on purpose. Pure.
+"""A VM's bans and its preference: which of them a move removes, and which seem deliberate. Pure.
+
+A move removes only what stands in its way, and an evacuation nothing. A VM has only one
+`cli-prefer` constraint, so its own is displaced by that of a move, and put back afterwards.
 
 `crm_resource --ban` bans a VM from the node that it leaves. So a VM that is banned from several
 nodes where it never ran, or from a node without its agent, is banned on purpose. SEAPATH's
@@ -15,7 +18,7 @@ from datetime import datetime
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
 from backends.model.commands import constraint_commands, edit_marks
 from backends.model.plan import Command
-from backends.model.record import Life
+from backends.model.record import Life, Record
 from backends.model.replace import replace
 
 SEAPATH = "ocf:seapath:VirtualDomain"
@@ -84,108 +87,153 @@ def deliberate_bans(vm: VM) -> dict[str, Constraint]:
     }
 
 
-def ids_kept_by_moves(cluster: Cluster, vms: Iterable[str]) -> frozenset[str]:
-    """The ids of the constraints that no move of these VMs removes. The scheduler has to take them
-    into account."""
-    known = (vm for vm in map(cluster.vm, vms) if vm is not None)
-    return frozenset(c.id for vm in known for c in deliberate_bans(vm).values())
+def find_ban(cluster: Cluster, vm: VM, node: str) -> Constraint | None:
+    """Return the VM's ban from this node, unless it has none or that has expired."""
+    bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == node)
+    return next((each for each in bans if is_in_force(cluster, each)), None)
 
 
-def removed_by_move(vm: VM, target: str | None) -> tuple[Constraint, ...]:
-    """The constraints that are removed at the end of a move to `target`. These are all of them; but
-    if the VM has deliberate bans on other nodes, only those that such a move sets or lifts.
-    Constraints whose node has left the cluster have no effect, and stay."""
-    counting = tuple(c for c in vm.constraints if not c.node_left)
-    if target is None or not deliberate_bans(vm).keys() - {target}:
-        return counting
-    return tuple(c for c in counting if c.kind is ConstraintKind.PREFER or c.node == target)
+def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
+    """Return the VM's own preference, also while the constraint of a move displaces it."""
+    present = next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
+    if present is None or (move := _find_move(cluster, present)) is None:
+        return present
+    if move.displaced is None:
+        return None
+    return replace(present, node=move.displaced.node, expires=move.displaced.expires)
 
 
-def list_bans(cluster: Cluster) -> frozenset[str]:
-    """Their ids."""
-    constraints = (each for vm in cluster.vms for each in vm.constraints)
-    return frozenset(each.id for each in constraints if each.kind is ConstraintKind.BAN)
+def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
+    """Return the record of the move that has set this constraint, if any."""
+    moves = (each for each in cluster.records if each.prefers and each.resource == preference.vm)
+    return next((each for each in moves if each.prefers == preference.node), None)
 
 
-def removable(vm: VM, target: str | None, bans: Collection[str]) -> tuple[Constraint, ...]:
-    """`removed_by_move`, without the bans that have been set since these."""
-    removed = removed_by_move(vm, target)
-    return tuple(each for each in removed if each.kind is not ConstraintKind.BAN or each.id in bans)
+def ids_kept_by_moves(
+    cluster: Cluster, vms: Iterable[str], targets: Collection[str]
+) -> frozenset[str]:
+    """The ids of the constraints that no move of these VMs to one of the targets removes. The
+    scheduler has to take them into account."""
+    kept = set()
+    for vm in filter(None, map(cluster.vm, vms)):
+        for each in vm.constraints:
+            is_lifted = each.node in targets and not why_on_purpose(vm, each)
+            if each.kind is ConstraintKind.BAN and not is_lifted:
+                kept.add(each.id)
+    return frozenset(kept)
 
 
-def deliberate_removed_by_move(vm: VM, target: str) -> tuple[Constraint, ...]:
-    """The constraints that seem deliberate, but would be removed at the end of such a move."""
-    return tuple(
-        c for c in removed_by_move(vm, target) if c.node != target and why_on_purpose(vm, c)
-    )
+def removed_by_move(cluster: Cluster, vm: VM, target: str) -> tuple[Constraint, ...]:
+    """The constraints that stand in the way of a move: a ban from the target, and a preference
+    that would take the VM away from there."""
+    removed = [c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == target]
+    own = find_preference(cluster, vm)
+    if own is not None and own.node != target and attracts(cluster, own):
+        removed.append(own)
+    return tuple(removed)
 
 
-def deliberate_removed_by_any_move(vm: VM, targets: Collection[str]) -> tuple[Constraint, ...]:
-    """The constraints that seem deliberate, and are removed whichever of these nodes the VM moves
-    to."""
-    kept = (c for c in vm.constraints if targets and why_on_purpose(vm, c))
-    return tuple(c for c in kept if all(c in removed_by_move(vm, target) for target in targets))
+def attracts(cluster: Cluster, preference: Constraint) -> bool:
+    """Whether a preference has an effect now: it has not expired, and its node is in service."""
+    if preference.node is not None:
+        node = cluster.node(preference.node)
+        if node is None or not node.can_host:
+            return False
+    return is_in_force(cluster, preference)
 
 
-def clear_command(vm: VM, target: str | None) -> Command:
-    """The command that removes the constraints in `removed_by_move`."""
-    if target is None or removed_by_move(vm, target) == removed_by_move(vm, None):
-        return edit_marks.permanent(constraint_commands.clear(vm.id))
-    return edit_marks.permanent(constraint_commands.clear_move(vm.id, target))
+def list_constraint_ids(cluster: Cluster) -> frozenset[str]:
+    """Those of all bans and preferences."""
+    return frozenset(each.id for vm in cluster.vms for each in vm.constraints)
 
 
-def clearing_own(vm: VM, target: str | None, earlier: Collection[Constraint]) -> list[Command]:
-    """Like `clear_command`, but what somebody else has set since the move stays. `earlier`: what
-    `removed_by_move` was before the move."""
-
-    def is_own(each: Constraint) -> bool:
-        if each.kind is ConstraintKind.PREFER:
-            return each.node == target and (each.expires is None or each in earlier)
-        return each in earlier
-
-    return clearing_only(vm, [*filter(is_own, vm.constraints)], target)
+def plan_clearing(cluster: Cluster, vm: VM, target: str, *, is_evacuated: bool = False) -> Command:
+    """Return the edit with which a move will end. It restores the VM's own preference, unless that
+    stands in its way. None does if the VM's node goes into standby."""
+    own = find_preference(cluster, vm)
+    removed = () if is_evacuated else removed_by_move(cluster, vm, target)
+    if own is None or own.node is None or own in removed:
+        return edit_marks.permanent(constraint_commands.clear_move(vm.id, target))
+    return edit_marks.permanent(constraint_commands.restore_preference(own, target))
 
 
-def clearing_only(
-    vm: VM, allowed: Collection[Constraint], target: str | None = None
+def clearing_own(
+    cluster: Cluster,
+    vm: VM,
+    target: str | None,
+    removed: Collection[Constraint] = (),
+    preference: Constraint | None = None,
 ) -> list[Command]:
-    """Return the edits that remove the VM's constraints among `allowed`, and no others."""
-    own = tuple(each for each in vm.constraints if each in allowed)
-    if own and own == removed_by_move(vm, target):
-        return [clear_command(vm, target)]
-    return [edit_marks.permanent(constraint_commands.delete_constraint(each.id)) for each in own]
+    """Return the edits that end a move to `target`: they remove its constraint, and those among
+    `removed`. What somebody else has set since stays. `preference`: the VM's own according to the
+    journal, since not every login may write a record."""
+    edits = []
+    for each in vm.constraints:
+        is_of_move = (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, target, None)
+        is_restored = each == preference and _find_move(cluster, each) is None
+        if each in removed or (is_of_move and not is_restored):
+            edits.append(_clear(cluster, vm, each, removed, preference))
+    return [*map(edit_marks.permanent, edits)]
+
+
+def clearing_only(cluster: Cluster, vm: VM, removed: Collection[Constraint]) -> list[Command]:
+    """Return the edits that remove these constraints of the VM, and no others."""
+    present = (each for each in vm.constraints if each in removed)
+    return [edit_marks.permanent(_clear(cluster, vm, each, removed)) for each in present]
+
+
+def _clear(
+    cluster: Cluster,
+    vm: VM,
+    constraint: Constraint,
+    removed: Collection[Constraint],
+    preference: Constraint | None = None,
+) -> Command:
+    """Return the command that removes one constraint. If that has displaced a preference which is
+    not among `removed`, the command restores it."""
+    if constraint.kind is ConstraintKind.BAN:
+        return _remove(vm, constraint)
+    xml = ""
+    if (move := _find_move(cluster, constraint)) is not None:
+        preference = find_preference(cluster, vm)
+        xml = move.displaced.xml if move.displaced else ""
+    if preference is None or preference in removed:
+        return _remove(vm, constraint)
+    return constraint_commands.restore_preference(preference, constraint.node, xml)
+
+
+def _remove(vm: VM, constraint: Constraint) -> Command:
+    """Return the command that removes one constraint. `crm_resource --clear` would remove all that
+    name its node."""
+    node = constraint.node
+    is_alone = all(each == constraint or each.node != node for each in vm.constraints)
+    if constraint.id == f"cli-prefer-{vm.id}" and node and is_alone and not constraint.node_left:
+        return constraint_commands.clear_move(vm.id, node)
+    return constraint_commands.delete_constraint(constraint.id)
 
 
 def clearing_all(vm: VM) -> tuple[Command, ...]:
     """The commands that remove every constraint that a move or a ban has left on the VM."""
     left = tuple(constraint_commands.delete_constraint(c.id) for c in vm.constraints if c.node_left)
-    every = (
-        (constraint_commands.clear(vm.id), *left) if removed_by_move(vm, None) or not left else left
-    )
+    has_others = len(left) < len(vm.constraints)
+    every = (constraint_commands.clear(vm.id), *left) if has_others or not left else left
     return tuple(map(edit_marks.permanent, every))
 
 
-def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
-    """What happens to the existing constraints when the VM moves to `target`. Those that are
-    removed come first, since somebody may have wanted to keep them."""
-    gone = removed_by_move(vm, target)
-    for c in sorted(vm.constraints, key=lambda c: (c not in gone, c.kind)):
-        why = why_on_purpose(vm, c)
-        if c.node_left:
-            yield f"{c.id} stays, but has no effect: {c.node} has left the cluster"
-        elif c not in gone:
-            yield f"{c.id} remains: it keeps {vm.id} off {c.node} ({why or 'as before'})"
-        elif keep and c.kind is ConstraintKind.PREFER:
-            yield f"{c.id} will point to {target}: {vm.id} returns there whenever it can"
-        elif keep and c.node != target:
-            yield f"{c.id} remains: it keeps {vm.id} off {c.node}"
-        elif why is None:
-            yield f"the existing constraint {c.id} is removed as well"
+def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
+    """Name the constraints that a move of the VM to `target` removes."""
+    for each in removed_by_move(cluster, vm, target):
+        home = each.node or "the nodes of its rule"
+        if each.kind is ConstraintKind.BAN:
+            yield f"{each.id} is removed: {vm.id} may run on {target} again"
+        elif keep:
+            yield f"{each.id} will point to {target} instead of {home}"
+        elif (why := why_on_purpose(vm, each)) is None:
+            yield f"{each.id} is removed: {vm.id} no longer prefers {home}"
         else:
             yield (
-                f"{c.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
-                f"prefers {c.node}, and stays on {target}. If you keep it (o in the dialog, "
-                f"migrate --keep), it points to {target}, and {vm.id} returns there whenever it can"
+                f"{each.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
+                f"prefers {home}. With --keep, it points to {target} instead"
             )
 
 

@@ -31,7 +31,9 @@ class Evacuee(Struct, frozen=True):
     """Whether the operator confirmed that its guest is stopped."""
     calls: Calls = ()
     removed: tuple[Constraint, ...] = ()
-    """Its earlier bans and preferences, which are removed with the constraint of its move."""
+    """The constraint that an earlier evacuation has left on it. Up to 0.4.0, also its own."""
+    preference: Constraint | None = None
+    """Its own, which it has again afterwards."""
 
 
 class Intent(Struct, frozen=True, kw_only=True):
@@ -103,7 +105,9 @@ class MoveIntent(VMIntent, frozen=True, kw_only=True):
     keep: bool = False
     """Whether it leaves its constraint. An evacuation that it is part of removes it."""
     removed: tuple[Constraint, ...] = ()
-    """The earlier bans and preferences of its VM, which are removed with its own."""
+    """The ban and the preference of its VM that stand in its way."""
+    preference: Constraint | None = None
+    """That of its VM, which is restored unless it is among `removed` and the VM arrives."""
     queued_at: float | None = None
     """The same for all moves that were confirmed together."""
     undoes: float | None = None

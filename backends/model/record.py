@@ -54,6 +54,14 @@ class Unreadable(Struct, frozen=True):
     """Whether a later release wrote it. Otherwise it is damaged."""
 
 
+class Displaced(Struct, frozen=True):
+    """A VM's own `cli-prefer` constraint, while that of a move has its id."""
+
+    xml: str
+    node: str | None
+    expires: str | None = None
+
+
 class Record(Struct, frozen=True):
     resource: str
     run: str
@@ -70,6 +78,8 @@ class Record(Struct, frozen=True):
     """If this is set, `settings` and `prefers` are not known."""
     evacuates: str | None = None
     """The node that the operation is emptying. The scheduler's inputs keep this for a failback."""
+    displaced: Displaced | None = None
+    """The preference that is put back in place of the constraint of its move."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -120,5 +130,7 @@ def describe_settings(record: Record) -> str:
         for each in record.settings
         if each.name != CREATED
     )
-    constraint = [f"the constraint for {record.prefers}"] if record.prefers else []
-    return ", ".join(dict.fromkeys((*words, *constraint))) or "its record"
+    constraint = f"the constraint for {record.prefers}" if record.prefers else ""
+    if record.displaced is not None:
+        constraint += f" in place of that for {record.displaced.node or 'other nodes'}"
+    return ", ".join(dict.fromkeys(filter(None, (*words, constraint)))) or "its record"

@@ -160,7 +160,7 @@ def _with_consent(run: Run, proposal: AnyProposal, consent: Consent) -> Run:
         forecasts=proposal.migrations.safeguards.forecasts,
         overcommitted=[each.resource for each in work.actions if each.target in consent.overfilled],
         adopted=frozenset(record.key for record in work.adopted),
-        bans=work.bans,
+        constraints=work.constraints,
         losses=consent.losses,
         restarting=proposal.restarting,
     )

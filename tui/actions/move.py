@@ -8,7 +8,7 @@ from contextlib import aclosing, suppress
 from functools import partial
 from typing import Protocol
 
-from backends.analysis.constraints import deliberate_removed_by_move
+from backends.analysis.constraints import find_preference
 from backends.analysis.moves.balance import best_target
 from backends.analysis.moves.verdict import deciding_state
 from backends.backend import Backend
@@ -256,7 +256,7 @@ def protection_switch(
 
 def _list_switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
     """Yield the checkboxes of a move. Keeping the constraint is offered only if a VM would return
-    without it, or if it replaces one that was set on purpose."""
+    without it, or if it replaces the VM's own preference."""
     if proposal.refusal is not None:
         return
     cluster, verdicts = proposal.context.backend.cluster, proposal.migrations.verdicts
@@ -264,7 +264,7 @@ def _list_switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]
     live = [vm for vm, verdict in trips if not verdict.restarts(vm.id)]
     is_protected = {vm.id for vm in live} <= {*proposal.migrations.safeguards.protected}
     yield from protection_switch(choices, live, is_protected=is_protected)
-    replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm, verdict in trips)
+    replaces = all(find_preference(cluster, vm) for vm, _ in trips)
     would_return = any(verdict.returns_to for verdict in verdicts)
     if "keep" in choices or would_return or replaces:
         where = verdicts[0].node if len(verdicts) == 1 else "the targets"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.analysis.constraints import clear_command, left_over
+from backends.analysis.constraints import plan_clearing
 from backends.analysis.op_history import ran_on_before
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.commands import constraint_commands, history_commands
 from backends.model.plan import Action, ActionKind, Command
 
@@ -24,13 +24,14 @@ def at_once(cluster: Cluster) -> int:
 
 
 def needs_own_batch(vm: VM) -> bool:
-    """Whether the VM must migrate alone.
+    """Whether the VM must migrate alone. Parallel migrations share the link, and each takes
+    longer: that is only for VMs that a timeout does not restart."""
+    return not vm.blocks_on_failure
 
-    Parallel migrations share the link, and each takes longer: that is only for VMs that a timeout
-    does not restart. VMs with leftover constraints also go alone, because the single write that
-    starts several moves lifts no bans.
-    """
-    return not vm.blocks_on_failure or bool(left_over(vm))
+
+def lifts_ban(vm: VM, target: str) -> bool:
+    """Whether the move must have a write of its own, because one with several lifts no bans."""
+    return any(c.kind is ConstraintKind.BAN and c.node == target for c in vm.constraints)
 
 
 def batches(
@@ -63,20 +64,17 @@ def move_commands(
     restarts. `keep`: leave the constraints of the moves in place."""
     vms = {vm.id: vm for vm in map(cluster.vm, places) if vm is not None}
     trips = {name: (vm.node or places[name], places[name]) for name, vm in vms.items()}
-    apart = {name for name, vm in vms.items() if name in alone or needs_own_batch(vm)}
-    return tuple(
-        command
-        for wave in batches(trips, apart, at_once(cluster))
-        for command in (
-            *(
-                history_commands.clear_node_history(name, places[name])
-                for name in wave
-                if ran_on_before(vms[name], places[name])
-            ),
-            constraint_commands.moves({name: places[name] for name in wave}, keep=keep),
-            *(clear_command(vms[name], places[name]) for name in wave if not keep),
-        )
-    )
+    apart = {name for name, vm in vms.items() if needs_own_batch(vm) or lifts_ban(vm, places[name])}
+    commands = []
+    for wave in batches(trips, {*alone, *apart}, at_once(cluster)):
+        targets = {name: places[name] for name in wave}
+        for name, target in targets.items():
+            if ran_on_before(vms[name], target):
+                commands.append(history_commands.clear_node_history(name, target))
+        commands.append(constraint_commands.moves(targets, keep=keep))
+        if not keep:
+            commands += (plan_clearing(cluster, vms[name], targets[name]) for name in wave)
+    return tuple(commands)
 
 
 def with_history_cleared(

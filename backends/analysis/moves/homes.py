@@ -5,11 +5,17 @@ Failback and the rolling reboot share these rules, in their plans and when they 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
-from backends.analysis.constraints import is_in_force, still_moved
+from backends.analysis.constraints import (
+    attracts,
+    find_ban,
+    find_preference,
+    is_in_force,
+    still_moved,
+)
 from backends.analysis.moves.placement import Demand, place
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.plan import Action
@@ -46,16 +52,11 @@ def find_held(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
 
 
 def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
-    for each in list_wishes(cluster, vm):
-        if each.kind is ConstraintKind.BAN:
-            if each.node == home:
-                return Stay(home, f"{each.id} bans it from {home}")
-            continue
-        preferred = cluster.node(each.node or "")
-        if preferred is not None and not preferred.can_host:
-            continue  # The VM cannot be there now, so it may as well be at home.
-        if each.node != home:
-            return Stay(home, f"{each.id} keeps it on {each.node or 'another node'}")
+    if ban := find_ban(cluster, vm, home):
+        return Stay(home, f"{ban.id} bans it from {home}")
+    wish = _find_wish(cluster, vm)
+    if wish is not None and wish.node != home and attracts(cluster, wish):
+        return Stay(home, f"{wish.id} keeps it on {wish.node or 'another node'}")
     if vm.maintenance:
         return Stay(home, "it is in maintenance mode", is_fault=True)
     if not vm.managed:
@@ -63,16 +64,11 @@ def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
     return None
 
 
-def list_wishes(cluster: Cluster, vm: VM) -> Iterator[Constraint]:
-    """Yield the VM's bans and its preference, if they have an effect. The preference that an ended
-    operation of vmferry has left is nobody's wish."""
-    left = {each.prefers for each in cluster.records if each.resource == vm.id and each.prefers}
+def _find_wish(cluster: Cluster, vm: VM) -> Constraint | None:
+    """Return the constraint of a move that is still running, or else the VM's own preference."""
     if vm.id in still_moved(cluster):
-        left = set()
-    for each in vm.constraints:
-        is_leftover = each.kind is ConstraintKind.PREFER and each.node in left
-        if is_in_force(cluster, each) and not each.node_left and not is_leftover:
-            yield each
+        return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
+    return find_preference(cluster, vm)
 
 
 def find_misfits(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
@@ -93,7 +89,8 @@ def find_unaided(cluster: Cluster, homes: Homes, actions: Iterable[Action]) -> t
     yet to be promoted, so a preference for the home counts too."""
     arrivals = {(each.resource, each.target) for each in actions}
     for vm in filter(None, map(cluster.vm, homes)):
-        wishes = list_wishes(cluster, vm)
-        arrivals.update((vm.id, each.node) for each in wishes if each.kind is ConstraintKind.PREFER)
+        own = find_preference(cluster, vm)
+        if own is not None and is_in_force(cluster, own):
+            arrivals.add((vm.id, own.node))
     held = find_held(cluster, homes)
     return tuple(vm for vm, home in homes.items() if (vm, home) in arrivals and vm not in held)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
+from backends.analysis.constraints import deliberate_bans, describe, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
@@ -317,7 +317,7 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
     places = dict.fromkeys(verdict.vms, verdict.node)
     live = [vm for vm in vms if vm.id not in verdict.reboots]
     beside = [vm for vm in map(cluster.vm, _list_other_migrating(verdict)) if vm is not None]
-    constraints = (text for vm in vms for text in describe(vm, verdict.node, keep=keep))
+    constraints = (text for vm in vms for text in describe(cluster, vm, verdict.node, keep=keep))
     refused = verdict.kind is VerdictKind.REFUSED
     going = {
         a.resource: a.target for a in reversed(verdict.actions) if a.kind is ActionKind.MIGRATE
@@ -368,10 +368,7 @@ def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
     if verdict.kind is VerdictKind.REFUSED:
         return
     for lifted in vm.constraints:
-        goes = lifted in removed_by_move(vm, verdict.node) and not (
-            keep and lifted.node != verdict.node
-        )
-        if lifted.kind is ConstraintKind.BAN and goes:
+        if lifted.kind is ConstraintKind.BAN and lifted.node == verdict.node:
             yield f"remove {lifted.id}: {vm.id} may run on {lifted.node} again"
     if ran_on_before(vm, verdict.node):
         yield history_commands.clear_node_history(vm.id, verdict.node).purpose

@@ -254,12 +254,13 @@ class LiveBackend(Backend):
     def predict_each(
         self, vms: Sequence[str], nodes: Sequence[str]
     ) -> AsyncGenerator[Mapping[str, Prediction], None]:
-        return self._questions.predict_each(vms, nodes, ids_kept_by_moves(self.cluster, vms))
+        kept = ids_kept_by_moves(self.cluster, vms, nodes)
+        return self._questions.predict_each(vms, nodes, kept)
 
     async def predict_independent(
         self, vms: Sequence[str], nodes: Sequence[str]
     ) -> Mapping[str, Mapping[str, Prediction]]:
-        kept = ids_kept_by_moves(self.cluster, vms)
+        kept = ids_kept_by_moves(self.cluster, vms, nodes)
         return await self._questions.predict_separately(vms, nodes, kept)
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:

@@ -139,7 +139,7 @@ class SimulatedBackend(Backend):
         command = "crm_simulate --simulate --xml-pipe --output-as=xml"
         with self.commands.record(self.queried_node(), command) as recorder:
             world = World(SettledVMs(self.world.state, vms).state_without(), decided=False)
-            kept = ids_kept_by_moves(self.cluster, vms)
+            kept = ids_kept_by_moves(self.cluster, vms, nodes)
             for node in nodes:
                 await self.pause(_SIMULATE_S / len(nodes))
                 predictions[node] = world.predict(vms, node, kept)

@@ -155,7 +155,7 @@ def _write_constraints(state: State, guests: list[Guest]) -> Iterator[str]:
         yield from _write_dependencies(guest)
     for location in tuple(state.constraints):
         if is_valid_in_xml(location.vm):
-            yield _write_location(location)
+            yield write_location(location)
     for rule in tuple(state.rules.values()):
         yield etree.tostring(etree.fromstring(rule)).decode()
 
@@ -292,10 +292,20 @@ def _write_operations(guest: Guest) -> Iterator[str]:
         yield write_element("op", words, sets)
 
 
-def _write_location(location: Location) -> str:
+def write_location(location: Location) -> str:
+    """Return a ban or a preference as XML. One with a lifetime has a rule."""
     score = "INFINITY" if location.kind is ConstraintKind.PREFER else "-INFINITY"
-    words = {"id": location.id, "rsc": location.vm, "role": "Started", "node": location.node}
-    return write_element("rsc_location", {**words, "score": score})
+    words = {"id": location.id, "rsc": location.vm, "role": "Started"}
+    if location.expires is None:
+        return write_element("rsc_location", {**words, "node": location.node, "score": score})
+    node = {"attribute": "#uname", "operation": "eq", "value": location.node}
+    end = {"operation": "lt", "end": location.expires}
+    conditions = [
+        write_element("expression", {"id": f"{location.id}-expr", **node}),
+        write_element("date_expression", {"id": f"{location.id}-lifetime", **end}),
+    ]
+    rule = write_element("rule", {"id": f"{location.id}-rule", "score": score}, conditions)
+    return write_element("rsc_location", words, [rule])
 
 
 def _write_dependencies(guest: Guest) -> Iterator[str]:

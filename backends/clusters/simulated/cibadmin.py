@@ -17,6 +17,7 @@ from backends.pacemaker.dates import parse_duration
 
 _LOCATION = "rsc_location"
 _RESOURCE = re.compile(r".*/(?:primitive|group|clone)\[@id='([^']*)'\](.*)")
+_CLI_CONSTRAINT = re.compile(r".*/rsc_location\[@id='(cli-[^']*)'\](.*)")
 _OPERATIONS = ("migrate_to", "migrate_from", "stop")
 _PICTURES = {code: 0x2400 + code for code in range(32) if chr(code) not in "\t\n\r"}
 _CONTROLS = {picture: code for code, picture in _PICTURES.items()}
@@ -75,23 +76,32 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
     that they concern, each with the meta attributes that the caller has to set or remove."""
     opened: dict[str, etree._Element] = {}
     found: dict[str, dict[str, str | None]] = {}
+    locations: dict[str, etree._Element] = {}
     for change in diff.iterfind("change"):
         path = change.get("path", "")
+        is_deletion = change.get("operation") == "delete"
         if path.endswith("/resources"):
             primitive = etree.fromstring(tostring(change[0]))
             opened[domains.add_resource(state, primitive).id] = primitive
         elif match := _RESOURCE.fullmatch(path):
             name = match[1]
-            if not match[2] and change.get("operation") == "delete":
+            if not match[2] and is_deletion:
                 delete(state, Element("primitive", id=name))
                 continue
             if name not in opened:
                 opened[name] = cib.resource_element(state, name)
             _change_element(opened[name].find(f".{match[2]}"), change)
+        elif (match := _CLI_CONSTRAINT.fullmatch(path)) and (match[2] or not is_deletion):
+            old = next(each for each in state.constraints if each.id == match[1])
+            location = locations.setdefault(old.id, etree.fromstring(cib.write_location(old)))
+            _change_element(location.find(f".{match[2]}"), change)
         elif path.startswith("/cib/configuration/tags"):
             found |= {guest.id: {} for guest in _change_tag(state, change)}
         else:
             found |= {guest.id: {} for guest in _change_constraint(state, change)}
+    changed = Element("constraints")
+    changed.extend(fromstring(etree.tostring(each)) for each in locations.values())
+    found |= {guest.id: {} for guest in _preferences(state, changed) or ()}
     for name, element in opened.items():
         before, after = _read_meta(cib.resource_element(state, name)), _read_meta(element)
         found[name] = {k: after.get(k) for k in cib.ACTED_ON if after.get(k) != before.get(k)}
@@ -134,11 +144,6 @@ def _change_constraint(state: State, change: Element) -> list[Guest]:
     name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
     if change.get("operation") == "delete":
         return delete(state, Element(_LOCATION, id=name))
-    if name.startswith("cli-") and change[0].tag == "rule":  # It gets a lifetime.
-        constraints = Element("constraints")
-        vm = next(each.vm for each in state.constraints if each.id == name)
-        SubElement(constraints, _LOCATION, id=name, rsc=vm).append(change[0])
-        return _preferences(state, constraints) or []
     wanted = change if change.get("operation") == "create" else change[0]
     if wanted[0].get("id", "").startswith("cli-"):
         return _preferences(state, wanted) or []

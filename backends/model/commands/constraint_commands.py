@@ -122,6 +122,19 @@ def add_constraint(constraint: Constraint) -> Command:
     )
 
 
+def restore_preference(preference: Constraint, target: str | None, xml: str = "") -> Command:
+    """Put a VM's own preference back in place of the constraint of its move to `target`. `xml`: the
+    element as it was, if that is known."""
+    argv = add_constraint(preference).argv
+    if xml:
+        argv = (*SET_CONSTRAINTS, f"<constraints>{xml}</constraints>")
+    return Command(
+        argv,
+        f"restore the preference of {preference.vm} for {preference.node or 'its nodes'}",
+        meaning=Meaning(Verb.CLEAR, (preference.vm,), target),
+    )
+
+
 def delete_constraint(name: str) -> Command:
     """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
     cluster."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Iterable
 
-from backends.analysis.constraints import list_bans
+from backends.analysis.constraints import list_constraint_ids
 from backends.analysis.preconditions import unprotected
 from backends.audit.impact import audit_moves
 from backends.backend import Backend
@@ -43,8 +43,8 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     """Add checks, safeguards, risks and exact commands to a draft. Raises what `Backend.simulate`
     raises."""
     if draft.refusal is None:
-        bans = list_bans(draft.context.backend.cluster)
-        draft = replace(draft, work=replace(draft.work, bans=bans))
+        constraints = list_constraint_ids(draft.context.backend.cluster)
+        draft = replace(draft, work=replace(draft.work, constraints=constraints))
         draft = await _check_logins(draft)
     if draft.refusal is not None:
         return add_refused_rows(draft)
@@ -239,7 +239,7 @@ def _adopt_abandoned_records(draft: Proposal[P]) -> Proposal[P]:
     remarks = (
         Remark(
             f"reverts what {each.by} left on {each.resource} at {each.since}: "
-            f"{describe_settings(replace(each, prefers=None))}"
+            f"{describe_settings(replace(each, prefers=None, displaced=None))}"
         )
         for each in adopted
         if each.settings

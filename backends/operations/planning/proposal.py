@@ -104,8 +104,8 @@ class Work(Struct, frozen=True, kw_only=True):
     """The moves that the audit judges; `None` if it is not asked."""
     version: CibVersion | None = None
     """The version of the CIB that was planned for; `None` if there is no time to plan again."""
-    bans: frozenset[str] = frozenset()
-    """The ids of the bans that existed at the time of planning. `complete` sets them."""
+    constraints: frozenset[str] = frozenset()
+    """The ids of the bans and preferences at the time of planning. `complete` sets them."""
     facts: Judgement = _NO_FACTS
     """What the nodes said about the moves and starts. `complete` reads them."""
 

@@ -123,8 +123,8 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
     """Set by `start_operation`. Read it through `supervisor`."""
     adopted: frozenset[tuple[str, str]] = frozenset()
     """The keys of the abandoned records that it takes back."""
-    bans: Collection[str] = ()
-    """The ids of the bans that its plan has known. Its moves remove no other."""
+    constraints: Collection[str] = ()
+    """The ids of the bans and preferences that its plan has known. Its moves remove no other."""
     terms: MigrationTerms = DEFAULT_TERMS
     """The migration policy and the risks that the operator has confirmed."""
     forecasts: tuple[Estimate, ...] = ()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
+from functools import partial
 
 from lxml import etree
 
@@ -21,6 +22,7 @@ from backends.model.record import CREATED, MAINTENANCE, PARAMETERS, TURN, Record
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
+from backends.pacemaker.cib.locations import node_of
 from backends.pacemaker.cib.stickiness import LOWERED, STICKINESS, find_stuck
 from backends.pacemaker.xml import parse
 
@@ -127,11 +129,11 @@ class Editor:
             case _:
                 old = {*constraints}
                 apply_commands(self._root, [replace(edit, edit=None)])
-                for each in sorted(old ^ {*constraints}, key=lambda each: each not in old):
-                    vm = each.get("rsc", "")
-                    is_move = each.get("id") == f"cli-prefer-{vm}" and vm in self._resources
-                    if is_move and vm not in unrecorded:
-                        self._note_move(vm, None if lasts or each in old else each.get("node"))
+                new = {*constraints}
+                before, after = _index_preferences(old - new), _index_preferences(new - old)
+                for vm in sorted((before | after).keys() & self._resources.keys() - unrecorded):
+                    target = None if lasts or vm not in after else after[vm].get("node")
+                    self._note_move(vm, before.get(vm), target)
 
     def _set_turns(self, orders: Sequence[etree._Element], constraints: etree._Element) -> None:
         """The earlier turns of these VMs go, since they might close a loop."""
@@ -148,15 +150,22 @@ class Editor:
         self._set(self._open(vm), Setting(STICKINESS, LOWERED), lasts=False)
         return f"lower the {STICKINESS} of {vm} for this move"
 
-    def _note_move(self, vm: str, target: str | None) -> None:
-        """A move also takes over the protection that the VM has from another operation."""
+    def _note_move(self, vm: str, replaced: etree._Element | None, target: str | None) -> None:
+        """Record that the VM's `cli-prefer` constraint is that of a move to `target`, or no longer
+        is. `replaced`: the constraint that it had. A move takes over from another operation both
+        the protection, and the duty to restore the VM's own preference."""
         resource = self._open(vm)
+        displaced = None if replaced is None else records.read_displaced(replaced)
         for record in records.records_of(resource):
-            records.store(resource, replace(record, prefers=None))
+            if record.prefers and replaced is not None and record.prefers == node_of(replaced):
+                displaced = record.displaced
+            records.store(resource, replace(record, prefers=None, displaced=None))
         if target is not None:
             self._take_over(resource)
             node = self._owner.evacuates  # A rolling reboot empties one after the other.
-            self._update(resource, lambda own: replace(own, prefers=target, evacuates=node))
+            self._update(
+                resource, partial(replace, prefers=target, displaced=displaced, evacuates=node)
+            )
 
     def _take_over(self, resource: etree._Element) -> None:
         for record in records.records_of(resource):
@@ -247,8 +256,26 @@ class Editor:
                 _restore(resource, setting)
         rest = tuple(each for each in in_force if not _is_safeguard(each))
         for each in stored:
-            records.store(resource, replace(each, settings=rest, prefers=None))
+            if not _outlasts_operation(resource, each):
+                each = replace(each, prefers=None, displaced=None)
+            records.store(resource, replace(each, settings=rest))
         return any(map(_is_safeguard, in_force))
+
+
+def _index_preferences(constraints: Iterable[etree._Element]) -> dict[str, etree._Element]:
+    """Return the `cli-prefer` constraints among these, by resource."""
+    named = ((each.get("rsc", ""), each) for each in constraints)
+    return {name: each for name, each in named if each.get("id") == f"cli-prefer-{name}"}
+
+
+def _outlasts_operation(resource: etree._Element, record: Record) -> bool:
+    """Whether the record has to stay with the constraint of its move, so that anybody can finish
+    the evacuation, or restore the VM's own preference."""
+    if not (record.prefers and (record.evacuates or record.displaced)):
+        return False
+    locations = resource.getroottree().iterfind("configuration/constraints/rsc_location")
+    preference = _index_preferences(locations).get(record.resource)
+    return preference is not None and node_of(preference) == record.prefers
 
 
 def _describe_restoring(record: Record) -> str:

@@ -39,6 +39,12 @@ def node_of(location: etree._Element) -> str | None:
     return None
 
 
+def expiry_of(location: etree._Element) -> str | None:
+    """When a constraint with a lifetime ends, as the CIB spells it."""
+    expression = location.find(".//date_expression")
+    return None if expression is None else expression.get("end")
+
+
 _EVERY_ROLE = (None, "started")
 _COLLECTIVES = ("group", "clone", "master", "bundle")
 

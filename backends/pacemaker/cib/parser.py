@@ -23,7 +23,13 @@ from backends.model.shutdown import NO_SHUTDOWN, SHUTDOWN, Shutdown
 from backends.model.vm_settings import VMSettings
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
-from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node_of, unprobed
+from backends.pacemaker.cib.locations import (
+    expiry_of,
+    is_cli_constraint,
+    members_of,
+    node_of,
+    unprobed,
+)
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
@@ -390,13 +396,12 @@ def _constraints(root: etree._Element) -> Iterator[Constraint]:
         if vm is None or not is_cli_constraint(name):
             continue
         prefers = name.startswith("cli-prefer-")
-        expression = location.find(".//date_expression")
         node = node_of(location)
         yield Constraint(
             id=name,
             vm=vm,
             node=node,
             kind=ConstraintKind.PREFER if prefers else ConstraintKind.BAN,
-            expires=expression.get("end") if expression is not None else None,
+            expires=expiry_of(location),
             node_left=node is not None and node not in there,
         )

@@ -10,28 +10,36 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from itertools import count
 
 from lxml import etree
 
+from backends.model.errors import BadAnswer
 from backends.model.record import (
     CREATED,
     MAINTENANCE,
     PARAMETERS,
     TURN,
+    Displaced,
     Record,
     Setting,
     Unreadable,
 )
 from backends.model.replace import replace
+from backends.pacemaker.cib.locations import expiry_of, node_of
+from backends.pacemaker.xml import parse
 
-FORMAT = 1
-"""Raise it with each new key, word or kind of setting. A record without a number has format 1."""
+FORMAT = 2
+"""Raise it with each new key, word or kind of setting. A record without a number has format 1.
+Each is written in the lowest format that can hold it, so that earlier releases can revert it."""
 PREFIX = "vmferry-"
 _RUN = f"{PREFIX}run"
 _FORMAT = f"{PREFIX}format"
 _SET = f"{PREFIX}set-"
+_DISPLACED = f"{PREFIX}displaced"
+"""The only key that needs format 2."""
 _FIELDS = {"by": f"{PREFIX}by", "since": f"{PREFIX}since", "prefers": f"{PREFIX}prefers"}
 _DETAILS = {"before": "before", "operation": "op", "action": "action", "cause": "for"}
 _WORDS = {
@@ -98,10 +106,32 @@ def parse_records(resource: str, sets: Sequence[Pairs]) -> Iterator[Record]:
             continue
         try:
             settings = tuple(_follow_colleagues(each, sets) for each in _parse_settings(pairs))
+            displaced = _parse_displaced(resource, pairs)
         except ValueError as error:
             yield replace(record, unreadable=Unreadable(str(error)))
         else:
-            yield replace(record, settings=settings, prefers=pairs.get(_FIELDS["prefers"]))
+            prefers = pairs.get(_FIELDS["prefers"])
+            yield replace(record, settings=settings, prefers=prefers, displaced=displaced)
+
+
+def _parse_displaced(resource: str, pairs: Pairs) -> Displaced | None:
+    """Raises `ValueError` unless the value is a `cli-prefer` constraint of this resource."""
+    if (text := pairs.get(_DISPLACED)) is None:
+        return None
+    with suppress(BadAnswer):
+        location = parse(text.encode(), _DISPLACED)
+        found = location.tag, location.get("id"), location.get("rsc")
+        if found == ("rsc_location", f"cli-prefer-{resource}", resource):
+            return read_displaced(location)
+    raise ValueError(f'{_DISPLACED}="{text}" is not understood')
+
+
+def read_displaced(location: etree._Element) -> Displaced:
+    """Return what a record keeps of a `cli-prefer` constraint that a move overwrites."""
+    text = etree.tostring(location, with_tail=False).decode()
+    # On one line, and without double quotes, which pcs and crmsh would have to escape.
+    text = re.sub(r">\s+<", "><", text).replace("'", "&apos;").replace('"', "'")
+    return Displaced(text, node_of(location), expiry_of(location))
 
 
 def _parse_settings(pairs: Pairs) -> Iterator[Setting]:
@@ -111,7 +141,8 @@ def _parse_settings(pairs: Pairs) -> Iterator[Setting]:
         if not pairs.get(name):
             raise ValueError(f"{name} is missing")
     for name, text in pairs.items():
-        is_known = name in (_RUN, *_FIELDS.values()) or (name, text) == (_FORMAT, str(FORMAT))
+        is_format = name == _FORMAT and text in ("1", str(FORMAT))
+        is_known = is_format or name in (_RUN, _DISPLACED, *_FIELDS.values())
         if name in lines and (setting := _parse_setting(text)):
             yield setting
         elif name.startswith(PREFIX) and not is_known:
@@ -213,12 +244,14 @@ def _choose_id(scope: etree._Element, wanted: str) -> str:
 
 def _format_record(resource: etree._Element, record: Record) -> Iterator[tuple[str, str]]:
     yield _RUN, record.run
-    yield _FORMAT, str(FORMAT)
+    yield _FORMAT, str(FORMAT if record.displaced else 1)
     if record.evacuates:
         record = replace(record, by=f"{record.by}{_EVACUATING}{record.evacuates}")
     for field, name in _FIELDS.items():
         if value := getattr(record, field):
             yield name, value
+    if record.displaced:
+        yield _DISPLACED, record.displaced.xml
     lines = (_format_setting(_with_action(resource, each)) for each in record.settings)
     for number, text in enumerate(sorted(lines), start=1):
         yield f"{_SET}{number}", text

@@ -28,7 +28,7 @@ async def test_a_migratable_vm_would_go_live(stage: Stage) -> None:
     assert plan.deadline_s == stage.vm(vm).migrate_to_timeout_s
     assert [str(command) for command in plan.commands] == [
         f"crm_resource --move --resource {vm} --node {node}",
-        f"crm_resource --clear --resource {vm}",
+        f"crm_resource --clear --resource {vm} --node {node}",
     ]
 
 

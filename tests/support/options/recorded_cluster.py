@@ -95,7 +95,7 @@ class RecordedCluster(Backend):
         pass
 
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
-        kept = ids_kept_by_moves(self.cluster, vms)
+        kept = ids_kept_by_moves(self.cluster, vms, nodes)
         question = moves.moves_question(self._cib, vms, kept)
         answer = self._tools.ask(*question.about(nodes))
         return question.parse(answer.stdout, answer.stderr, nodes)

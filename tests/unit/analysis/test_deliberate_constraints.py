@@ -6,7 +6,7 @@ import pytest
 
 from backends.analysis.constraints import (
     SEAPATH,
-    deliberate_removed_by_move,
+    ids_kept_by_moves,
     left_over,
     removed_by_move,
     why_on_purpose,
@@ -88,20 +88,18 @@ def planned(placed: VM, *, keep: bool = False) -> tuple[tuple[str, ...], ...]:
     return plan.steps, plan.warnings, tuple(map(str, plan.commands))
 
 
-def test_a_move_elsewhere_leaves_it_and_says_so_first() -> None:
+def test_a_move_elsewhere_leaves_it_and_names_the_preference() -> None:
     steps, warnings, commands = planned(web1(prefer("alpha"), ban("charlie")))
     assert commands[-1] == "crm_resource --clear --resource web1 --node bravo"
     assert "cli-prefer-web1 seems to be intentional" in warnings[0]
-    assert "migrate --keep" in warnings[0] and "no longer prefers alpha" in warnings[0]
-    assert warnings[1].startswith("cli-ban-web1-on-charlie remains")
-    assert not any("cli-ban" in step for step in steps)
+    assert "--keep" in warnings[0] and "no longer prefers alpha" in warnings[0]
+    assert not any("cli-ban" in text for text in (*steps, *warnings))
 
 
 def test_a_ban_that_a_move_drops_is_named_in_its_first_step() -> None:
-    steps, warnings, commands = planned(web1(ban("charlie"), history=()))
-    assert steps[0].startswith("remove cli-ban-web1-on-charlie")
-    assert "cli-ban-web1-on-charlie" in warnings[0]
-    assert commands[-1] == "crm_resource --clear --resource web1"
+    steps, warnings, _ = planned(web1(ban("bravo"), history=()))
+    assert steps[0].startswith("remove cli-ban-web1-on-bravo")
+    assert "cli-ban-web1-on-bravo is removed" in warnings[0]
 
 
 def test_what_is_to_be_kept_names_the_target_from_now_on() -> None:
@@ -111,18 +109,23 @@ def test_what_is_to_be_kept_names_the_target_from_now_on() -> None:
     assert "cli-prefer-web1 will point to bravo" in warnings[0]
 
 
-def test_what_is_offered_to_be_kept_is_on_purpose_and_would_go() -> None:
-    kept = web1(prefer("alpha"), ban("charlie"))
-    assert deliberate_removed_by_move(kept, "bravo") == (prefer("alpha"),)
-    assert deliberate_removed_by_move(kept, "alpha") == ()
-    assert deliberate_removed_by_move(web1(prefer("alpha"), history=()), "bravo") == ()
+@pytest.mark.parametrize(
+    ("constraint", "is_in_the_way"),
+    [
+        (ban("bravo"), True),
+        (ban("charlie"), False),
+        (prefer("alpha"), True),
+        (prefer("bravo"), False),
+        (replace(prefer("alpha"), expires="1960-01-01 00:00:00Z"), False),
+        (replace(prefer("gone"), node_left=True), False),
+    ],
+)
+def test_a_move_removes_only_what_stands_in_its_way(constraint, is_in_the_way) -> None:
+    placed = web1(constraint, history=())
+    removed = removed_by_move(make_cluster(placed), placed, "bravo")
+    assert removed == ((constraint,) if is_in_the_way else ())
 
 
-def test_what_goes_is_what_the_command_removes() -> None:
-    kept = web1(prefer("bravo"), ban("alpha"), ban("charlie"))
-    assert [c.id for c in removed_by_move(kept, "bravo")] == ["cli-prefer-web1"]
-    assert removed_by_move(kept, None) == kept.constraints
-    assert removed_by_move(web1(prefer("bravo"), ban("alpha")), "bravo") == (
-        prefer("bravo"),
-        ban("alpha"),
-    )
+def test_the_scheduler_is_asked_with_the_bans_from_other_nodes() -> None:
+    cluster = make_cluster(web1(prefer("alpha"), ban("bravo"), ban("charlie"), history=()))
+    assert ids_kept_by_moves(cluster, ["web1"], ["bravo"]) == {"cli-ban-web1-on-charlie"}

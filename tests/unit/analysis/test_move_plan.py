@@ -22,7 +22,7 @@ def test_a_live_plan_says_its_steps_its_commands_and_its_deadline() -> None:
     found = plan(MIGRATES)
     assert [str(command) for command in found.commands] == [
         "crm_resource --move --resource web1 --node bravo",
-        "crm_resource --clear --resource web1",
+        "crm_resource --clear --resource web1 --node bravo",
     ]
     assert "Pacemaker migrates web1 live from alpha to bravo" in found.steps
     assert (found.deadline_s, found.reboots) == (120.0, False)
@@ -109,9 +109,9 @@ def test_a_timeout_that_is_not_known_is_no_deadline() -> None:
 
 
 def test_constraints_that_go_as_well_are_named() -> None:
-    left = Constraint("cli-ban-web1-on-charlie", "web1", "charlie", ConstraintKind.BAN)
+    left = Constraint("cli-ban-web1-on-bravo", "web1", "bravo", ConstraintKind.BAN)
     found = plan(MIGRATES, cluster=make_cluster(replace(vm("web1"), constraints=(left,))))
-    assert any("cli-ban-web1-on-charlie" in warning for warning in found.warnings)
+    assert any("cli-ban-web1-on-bravo" in warning for warning in found.warnings)
 
 
 def test_an_earlier_stay_on_the_target_is_forgotten_before_the_move() -> None:
@@ -127,7 +127,7 @@ def test_those_that_no_failure_restarts_are_told_in_one_write() -> None:
     blocking = make_cluster(block("web1"), block("web2"))
     found = plan(*both, vms=("web1", "web2"), cluster=blocking)
     together = constraint_commands.moves({"web1": "bravo", "web2": "bravo"})
-    rest = (constraint_commands.clear("web1"), constraint_commands.clear("web2"))
+    rest = (constraint_commands.clear_move(vm, "bravo") for vm in ("web1", "web2"))
     assert found.commands == (together, *map(edit_marks.permanent, rest))
     half = replace(vm("web2"), migrate_to_on_fail="block")
     for other in (vm("web2"), half):

@@ -1,26 +1,25 @@
 """Constraints of a VM with the names that `crm_resource --move` and `--ban` use.
 
 Those that moves left behind should be removed. Deliberate ones should stay, but a preference cannot
-stay under such a name: each move takes the same name, and removes the constraint at its end
-(`crm_resource` 2.1: the preference is always `cli-prefer-VM`). `analysis/constraints.py`
+stay under such a name: a move to another node takes the same name, and removes the constraint at
+its end (`crm_resource` 2.1: the preference is always `cli-prefer-VM`). `analysis/constraints.py`
 tells them apart, for plans as well.
 """
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
 
 from backends.analysis.constraints import (
     clearing_all,
-    deliberate_removed_by_any_move,
     left_over,
     why_on_purpose,
 )
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.cluster import VM, Constraint, ConstraintKind
+from backends.model.cluster import VM, ConstraintKind
 from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED
@@ -36,7 +35,7 @@ the stickiness added it is still below INFINITY, the score of a move, which has 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, _ in context.vms:
         yield from _of_leftovers(vm)
-        yield from _on_purpose(vm, deliberate_removed_by_any_move(vm, context.targets(vm.id)))
+        yield from _on_purpose(vm, context.targets(vm.id))
 
 
 def _of_leftovers(vm: VM) -> Iterator[Finding]:
@@ -82,14 +81,15 @@ def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
         )
 
 
-def _on_purpose(vm: VM, lost: tuple[Constraint, ...]) -> Iterator[Finding]:
+def _on_purpose(vm: VM, targets: Collection[str]) -> Iterator[Finding]:
     for constraint in vm.constraints:
         why = why_on_purpose(vm, constraint)
         node = constraint.node
         if why is None or node is None:
             continue
         seen = f"{constraint.id} seems to be intentional"
-        if constraint not in lost:
+        is_in_the_way = constraint.kind is ConstraintKind.PREFER and not constraint.node_left
+        if not (is_in_the_way and targets):
             yield Finding(Topic.RESOURCE, "placement", State.NOT_USED, seen, why, vm=vm.id)
             continue
         yield Finding(

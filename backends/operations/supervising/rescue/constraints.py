@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from backends.analysis.constraints import clearing_only, clearing_own, removed_by_move
+from backends.analysis.constraints import clearing_only, clearing_own
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
@@ -22,14 +22,19 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
     """Return the location constraints that an abort or a recovery proposes to remove, so that
     Pacemaker does not repeat the migration."""
     vm = require_vm(cluster, intent.vm)
+
+    def is_cause(each: Constraint) -> bool:
+        return each.kind is ConstraintKind.PREFER or each.node == intent.source
+
+    of_group = tuple(filter(is_cause, vm.group_constraints))
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
-        return vm.group_constraints
-    removable = [*removed_by_move(vm, intent.target)]
+        return of_group
+    removable = [*filter(is_cause, vm.constraints)]
     for leader, target in _list_leaders(cluster, vm.id):
         for each in leader.constraints:
             if each.kind is ConstraintKind.PREFER and each.node == target and each.expires is None:
                 removable.append(each)
-    return (*removable, *vm.group_constraints)
+    return (*removable, *of_group)
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
@@ -38,10 +43,10 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
-    edits = _list_clearing_of(intent, vm, intent.target)
+    edits = _list_clearing_of(cluster, intent, vm, intent.target)
     if intent.kind == RescueMode.ABORT:
         for leader, target in _list_leaders(cluster, vm.id):
-            edits = [*edits, *_list_clearing_of(intent, leader, target)]
+            edits = [*edits, *_list_clearing_of(cluster, intent, leader, target)]
     return edits
 
 
@@ -50,15 +55,17 @@ def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]
     group."""
     vm = require_vm(cluster, intent.vm)
     group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
-    return _list_clearing_of(intent, group, intent.target)
+    return _list_clearing_of(cluster, intent, group, intent.target)
 
 
-def _list_clearing_of(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
+def _list_clearing_of(
+    cluster: Cluster, intent: RescueIntent, vm: VM, target: str | None
+) -> list[Command]:
     """Return the CIB edits that remove one VM's location constraints: those that the confirmed plan
     has shown, or without a plan those that caused its migration."""
     if intent.shown is None:
-        return clearing_own(vm, target, intent.earlier or ())
-    return clearing_only(vm, intent.shown, target)
+        return clearing_own(cluster, vm, target, intent.earlier or ())
+    return clearing_only(cluster, vm, intent.shown)
 
 
 def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:

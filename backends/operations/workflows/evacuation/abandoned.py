@@ -66,7 +66,7 @@ def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command,
     for record in records:
         vm = cluster.vm(record.resource)
         if vm is not None and record.prefers:
-            edits += clearing_own(vm, record.prefers, ())
+            edits += clearing_own(cluster, vm, record.prefers)
     return edit_marks.together(_PURPOSE, edits)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from backends.analysis.constraints import clearing_own
 from backends.journal.format import Closed, End, Note
-from backends.journal.intents import EvacuationIntent, MoveIntent
+from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused
 from backends.model.plan import Command
@@ -83,7 +83,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         edits = []
         for each in intent.evacuees:
             if each.vm in own:
-                edits += clearing_own(require_vm(cluster, each.vm), each.target, each.removed)
+                edits += _list_clearing(cluster, each)
         return [*edits, *list_pin_removals(run, vms)]
 
     async def require_to_stay_away() -> None:
@@ -109,13 +109,19 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
     return False
 
 
+def _list_clearing(cluster: Cluster, evacuee: Evacuee) -> list[Command]:
+    """Return the edits that remove the constraint of a VM's move, and restore its preference."""
+    vm = require_vm(cluster, evacuee.vm)
+    return clearing_own(cluster, vm, evacuee.target, preference=evacuee.preference)
+
+
 def list_constrained_vms(run: Run, intent: EvacuationIntent) -> list[str]:
     """Return the evacuated VMs that still have their move's location constraint, and are neither
     migrating nor blocked."""
     names = []
     for evacuee in intent.evacuees:
         vm = run.cluster.vm(evacuee.vm)
-        if vm is None or not has_move_constraint(vm, evacuee.target):
+        if vm is None or not _list_clearing(run.cluster, evacuee):
             continue
         if vm.state is VMState.BLOCKED or run.cluster.migration(vm.id) is not None:
             continue

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.constraints import find_ban
 from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.placement import Demand, Placement, group_vms, place
@@ -110,10 +111,16 @@ class EmptyNode(Goal):
 
     async def _keep_live(self, targets: Targets) -> Targets:
         """Return those of these moves that would be live, and are not expected to fail."""
-        allowed = {vm: to for vm, to in targets.items() if not refusal(self._cluster, (vm,), to)}
+        allowed = {vm: to for vm, to in targets.items() if not self._refuse(vm, to)}
         actions = await self._planner.predict(allowed)
         arrivals = list_arrivals([each for each in actions if not failures(self._report, each)])
         return {vm: to for vm, to in allowed.items() if arrivals.get(vm) == to}
+
+    def _refuse(self, vm: str, node: str) -> Verdict | None:
+        """Return the verdict on a move that is ruled out. An evacuation lifts no ban."""
+        if ban := find_ban(self._cluster, require_vm(self._cluster, vm), node):
+            return Verdict((vm,), node, VerdictKind.REFUSED, (f"{ban.id} bans it from {node}",))
+        return refusal(self._cluster, (vm,), node)
 
     async def _preview(self, vms: Sequence[str]) -> dict[str, dict[str, Verdict]]:
         """Simulate each VM's move to the operator's targets and to the nodes with free memory, and
@@ -128,6 +135,8 @@ class EmptyNode(Goal):
         def adjust(verdict: Verdict) -> Verdict:
             """Return the verdict without moves back to the evacuated node, and with the doctor's
             findings."""
+            if refused := self._refuse(verdict.vms[0], verdict.node):
+                return refused
             left = {each.resource for each in verdict.actions if each.source == self._node}
             away = (a for a in verdict.actions if a.target != self._node or a.resource not in left)
             return adjust_verdict(

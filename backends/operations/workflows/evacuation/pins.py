@@ -135,7 +135,7 @@ def list_pin_removals(run: Run, vms: Iterable[str]) -> list[Command]:
     pins, edits = find_pins(run), []
     for vm in vms:
         if vm in pins:
-            edits += clearing_own(require_vm(run.cluster, vm), pins[vm], ())
+            edits += clearing_own(run.cluster, require_vm(run.cluster, vm), pins[vm])
     return edits
 
 

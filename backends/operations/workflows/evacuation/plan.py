@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from msgspec import Struct, field
 
-from backends.analysis.constraints import clear_command
+from backends.analysis.constraints import plan_clearing
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
@@ -396,7 +396,7 @@ def _plan_vm(
         target=target,
         why=None if fate is Outcome.LIVE else why,
         shutdown_limit_s=vm.shutdown_limit_s,
-        clear=clear_command(vm, target) if target is not None else None,
+        clear=None if target is None else plan_clearing(cluster, vm, target, is_evacuated=True),
         alone=needs_own_batch(vm),
         stayed_on=tuple(sorted(earlier_nodes)),
     )

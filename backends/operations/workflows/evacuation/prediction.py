@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
-from backends.analysis.constraints import clear_command
+from backends.analysis.constraints import plan_clearing
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model import findings as doctor
@@ -148,7 +148,11 @@ async def _predict_end(
     steps = [constraint_commands.pin(pins)] if pins else []
     steps += [constraint_commands.moves(targets), node_commands.standby(node, on=True)]
     in_standby = await predict_side_effects(backend, steps)
-    clears = (clear_command(require_vm(backend.cluster, vm), to) for vm, to in targets.items())
+    cluster = backend.cluster
+    clears = [
+        plan_clearing(cluster, require_vm(cluster, vm), target, is_evacuated=True)
+        for vm, target in targets.items()
+    ]
     steps += edit_marks.together("clear", (*clears, *constraint_commands.unpin(pins)))
     cleared = await predict_side_effects(backend, steps)
     return _list_new_actions(in_standby, moves), _list_new_actions(cleared, in_standby)

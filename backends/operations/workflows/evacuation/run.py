@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 
-from backends.analysis.constraints import removable
-from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.constraints import find_preference
 from backends.analysis.moves.queue import ItemState, Move
 from backends.analysis.op_history import calls
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
@@ -124,8 +123,8 @@ class Evacuation:
             if vm is None:
                 continue  # It was deleted while the plan was open.
             target = planned.goes_to(self._way)
-            removed = self._list_removable(vm, target)
-            evacuees.append(Evacuee(vm.id, target, vm.id in confirmed, calls(vm), removed))
+            evacuee = Evacuee(vm.id, target, vm.id in confirmed, calls(vm))
+            evacuees.append(replace(evacuee, preference=find_preference(cluster, vm)))
         evacuees += _list_earlier_evacuees(cluster, self._run.journal, self._plan)
         return tuple(evacuees)
 
@@ -139,12 +138,6 @@ class Evacuation:
         spared = [each for each in plan.vms if each.vm in unconfirmed]
         unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
         return spared + unmoved
-
-    def _list_removable(self, vm: VM, target: str | None) -> tuple[Constraint, ...]:
-        """Return the VM's existing bans and preferences that its move to `target` may remove."""
-        if vm.node not in (None, self._plan.node):
-            return ()  # A colleague has moved it while the plan was open, perhaps to that target.
-        return removable(vm, target, self._run.bans)
 
     async def _carry_out(self, run: Run, intent: EvacuationIntent) -> None:
         """Move the VMs, then put the node into standby unless some have to stay, and report."""
@@ -200,11 +193,7 @@ class Evacuation:
         """Move the VMs that the queue skipped, as when they were stopped, and that now run on the
         node again."""
         run, node = self._run, self._plan.node
-        here = {
-            vm.id
-            for vm in list_vms_on(run.cluster, node)
-            if not vm.is_disabled and not is_preferred_on(vm, node)
-        }
+        here = {vm.id for vm in list_vms_on(run.cluster, node) if not vm.is_disabled}
         skipped = queue.state.having(ItemState.SKIPPED)
         moves = [item.move for item in skipped if item.vm in here and item.text != ABORTED]
         if moves and queue.state.stopped is None:
@@ -256,8 +245,8 @@ def _list_earlier_evacuees(
     for evacuee in read_last_evacuees(journal, cluster, plan.node):
         vm = cluster.vm(evacuee.vm)
         if vm is not None and vm.id not in here and has_move_constraint(vm, evacuee.target):
-            own = (each for each in vm.constraints if each.kind is ConstraintKind.PREFER)
-            yield replace(evacuee, reboot=False, calls=calls(vm), removed=(*evacuee.removed, *own))
+            own = tuple(each for each in vm.constraints if each.kind is ConstraintKind.PREFER)
+            yield replace(evacuee, reboot=False, calls=calls(vm), removed=own)
 
 
 async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:

@@ -131,7 +131,7 @@ def _make_claim(intent: EvacuationIntent, evacuee: Evacuee) -> Claim:
         source=intent.node,
         target=evacuee.target,
         calls=evacuee.calls,
-        removed=evacuee.removed,
+        removed=(),
         confirmed=intent.consented,
         judge=partial(_judge_departure, evacuee, intent.node),
     )

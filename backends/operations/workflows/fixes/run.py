@@ -19,7 +19,6 @@ from backends.analysis.states import standing_text
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import FixIntent
-from backends.model.cluster import ConstraintKind
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.meaning import Verb
 from backends.model.plan import Action, Command
@@ -151,7 +150,7 @@ async def _require_no_new_constraint(run: Run, intent: FixIntent, command: Comma
 def _make_intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
     """Return what the journal keeps of a fix, with the bans and preferences that it may remove."""
     vm = require_vm(run.cluster, fix.vm)
-    shown = (c for c in vm.constraints if c.kind is ConstraintKind.PREFER or c.id in run.bans)
+    shown = (c for c in vm.constraints if c.id in run.constraints)
     return FixIntent(
         vm=fix.vm,
         reboot=reboot,

@@ -7,7 +7,13 @@ from functools import partial
 
 from msgspec import Struct
 
-from backends.analysis.constraints import clearing_all, clearing_only, clearing_own, why_on_purpose
+from backends.analysis.constraints import (
+    clearing_all,
+    clearing_only,
+    clearing_own,
+    find_preference,
+    why_on_purpose,
+)
 from backends.analysis.health.assessment import confined_by_bans
 from backends.analysis.health.leftovers import describe_record, require_readable
 from backends.analysis.moves.batches import with_history_cleared
@@ -23,6 +29,7 @@ from backends.model.commands import edit_marks, resource_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
+from backends.model.replace import replace
 from backends.model.text import all_of, moment_text, span_text
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.checks.side_effects import predict_side_effects
@@ -54,8 +61,8 @@ class Leftovers(Struct, frozen=True):
 
     constraints: tuple[Constraint, ...]
     edits: tuple[Command, ...]
-    of_others: tuple[Constraint, ...]
-    """All constraints of the other VMs that the abandoned operations were moving."""
+    others: tuple[Constraint, ...]
+    """Those that it keeps, and all of the other VMs that the abandoned operations were moving."""
 
 
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
@@ -117,18 +124,21 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
 async def _draft_clear(
     context: Context, name: str, vm: VM | None, abandoned: tuple[Record, ...]
 ) -> Proposal[Leftovers]:
-    """Draft the removal of a resource's `cli-prefer` and `cli-ban` constraints, and of the
-    temporary settings of `abandoned` operations."""
+    """Draft the removal of what `abandoned` operations have left, or else of a resource's
+    `cli-prefer` and `cli-ban` constraints."""
     backend, cluster = context.backend, context.backend.cluster
-    constraints = vm.constraints if vm else ()
+    constraints = _list_removed(vm, abandoned) if vm else ()
+    kept = tuple(each for each in vm.constraints if each not in constraints) if vm else ()
+    restored = find_preference(cluster, vm) if vm and abandoned else None
     if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
         context = await with_report(context)
     abandoned = tuple(each for each in abandoned if not needs_recovery(cluster, each))
-    edits, actions = await _choose_edits(backend, vm, abandoned)
+    edits, actions = await _choose_edits(backend, vm, constraints, abandoned)
     effects = list(describe_actions(cluster, actions))
     protective: tuple[str, ...] = ()
     deliberate: tuple[str, ...] = ()
     if vm is not None:
+        vm = replace(vm, constraints=constraints)
         findings = context.report.findings if context.report else ()
         protective = tuple(why_bans_protect(vm, findings))
         deliberate = tuple(_warn_of_deliberate(vm))
@@ -138,9 +148,9 @@ async def _draft_clear(
     of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
     return Proposal(
         context=context,
-        plan=Leftovers(constraints, edits, of_others),
+        plan=Leftovers(constraints, edits, (*kept, *of_others)),
         run=_run_clear,
-        goal=partial(_list_remaining, name),
+        goal=partial(_list_remaining, name, (*kept, *filter(None, [restored]))),
         name=name,
         title=f"Remove the {what} of {name}",
         label="Remove anyway" if protective else "Remove",
@@ -168,10 +178,20 @@ def _list_constraints_of_others(
             yield from other.constraints
 
 
-def _list_remaining(name: str, cluster: Cluster) -> Iterator[str]:
+def _list_removed(vm: VM, abandoned: Sequence[Record]) -> tuple[Constraint, ...]:
+    """Return the constraints that are cleared. After an abandoned operation that is only the one of
+    its move: whoever cleans up does not mean to remove the site's own."""
+    if not abandoned:
+        return vm.constraints
+    targets = [each.prefers for each in abandoned if each.resource == vm.id and each.prefers]
+    return tuple(c for c in vm.constraints if c.kind is ConstraintKind.PREFER and c.node in targets)
+
+
+def _list_remaining(name: str, kept: Sequence[Constraint], cluster: Cluster) -> Iterator[str]:
     """Yield a complaint if the VM has a ban or preference again after it was cleared."""
-    if (vm := cluster.vm(name)) is not None and vm.constraints:
-        yield f"{name} has got a new constraint ({all_of(each.id for each in vm.constraints)})"
+    vm = cluster.vm(name)
+    if vm is not None and (new := [each.id for each in vm.constraints if each not in kept]):
+        yield f"{name} has got a new constraint ({all_of(new)})"
 
 
 def _is_left_guarded(cluster: Cluster, vm: VM) -> bool:
@@ -189,13 +209,16 @@ def needs_recovery(cluster: Cluster, record: Record) -> bool:
 
 
 async def _choose_edits(
-    backend: Backend, vm: VM | None, abandoned: Sequence[Record]
+    backend: Backend, vm: VM | None, removed: Sequence[Constraint], abandoned: Sequence[Record]
 ) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
     """Return the edits that clear the VM's location constraints and abandoned settings, and
     Pacemaker's predicted actions. The edits include constraints that the same operations left on
     other VMs, if removing those causes no further action."""
     edits: list[Command] = []
-    if vm is not None and vm.constraints:
+    if vm is not None and abandoned:
+        for each in removed:
+            edits += clearing_own(backend.cluster, vm, each.node)
+    elif vm is not None and removed:
         edits += clearing_all(vm)
     edits += _list_restores(abandoned)
     releases = list_releases(abandoned)
@@ -204,7 +227,7 @@ async def _choose_edits(
     for record in abandoned:
         other = backend.cluster.vm(record.resource)
         if record.prefers and other is not None and other != vm:
-            of_others += clearing_own(other, record.prefers, ())
+            of_others += clearing_own(backend.cluster, other, record.prefers)
     if of_others:
         everything = (*releases, *edits, *of_others)
         if await predict_side_effects(backend, everything, at_once=True) == actions:
@@ -289,8 +312,8 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
         predicted = await predict_side_effects(run.backend, edits, at_once=True)
         known = {action.what for action in proposal.work.actions}
         news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
-        names = {name, *(each.vm for each in plan.of_others)}
-        shown = (*plan.constraints, *plan.of_others)
+        names = {name, *(each.vm for each in plan.others)}
+        shown = (*plan.constraints, *plan.others)
         for concerned in run.cluster.vms:
             if concerned.id in names:
                 news += [f"{c.id} is new" for c in concerned.constraints if c not in shown]
@@ -331,7 +354,7 @@ async def _finish_clear(run: Run, intent: ClearIntent) -> None:
     def list_edits(cluster: Cluster) -> Sequence[Command]:
         """Return the edits that remove the confirmed location constraints of the VM."""
         vm = cluster.vm(intent.vm)
-        return clearing_only(vm, _list_confirmed(intent, vm)) if vm else ()
+        return clearing_only(cluster, vm, _list_confirmed(intent, vm)) if vm else ()
 
     try:
         await run.change(list_edits, Stage.CLEARING)
@@ -358,12 +381,13 @@ def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
 
 def _close_as_cleared(run: Run, intent: ClearIntent) -> None:
     """Close the journal entry, and report that the VM's location constraints are gone, or which
-    newer ones it keeps."""
+    ones it keeps."""
     run.entry.close("cleared")
     name, vm = intent.vm, run.cluster.vm(intent.vm)
     text = f"{name} has no leftover constraints"
-    if vm and (kept := [c.id for c in vm.constraints if c not in _list_confirmed(intent, vm)]):
-        text = f"{name} keeps {all_of(kept)}, which may be newer than the plan that you confirmed"
+    if vm and vm.constraints:
+        kept = all_of(each.id for each in vm.constraints)
+        text = f"{name} keeps {kept}, whose removal you have not confirmed"
     run.say(Stage.DONE, text)
 
 

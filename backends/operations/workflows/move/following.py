@@ -279,7 +279,7 @@ class SentMoves:
     async def _clear(self) -> None:
         """Remove the location constraints and temporary settings of the finished and withdrawn
         moves in one CIB write. If that is refused, try each move alone."""
-        recalled = [replace(self._moves[vm], keep=False, removed=()) for vm in self._recalled]
+        recalled = [replace(self._moves[vm], keep=False) for vm in self._recalled]
         moves = [*(each.intent for each in self._arrived), *recalled]
         open_entries = [each.vm for each in moves if each.vm not in self._held]
         if recalled or len(moves) > 1:

@@ -261,7 +261,7 @@ def _add_commands(
     for verdict in draft.migrations.verdicts:
         warnings += how_to_keep(verdict)
     for vm in vms:
-        warnings += describe(vm, targets[vm.id], keep=options.keeps(vm.id))
+        warnings += describe(cluster, vm, targets[vm.id], keep=options.keeps(vm.id))
     briefing = draft.briefing.plus(effects=options.in_place.describe(cluster), warnings=warnings)
     commands = (*preparations, *moves)
     return replace(

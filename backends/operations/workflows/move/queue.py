@@ -24,7 +24,7 @@ from backends.model.errors import (
 from backends.model.replace import replace
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
-from backends.operations.states import has_no_migration, require_vm
+from backends.operations.states import has_no_migration
 from backends.operations.supervising.closing import ClosingCheck
 from backends.operations.supervising.rescue.recovery import blocking_migration
 from backends.operations.workflows.move.control import ABORTED, QueueControl
@@ -340,8 +340,7 @@ class MoveQueue(QueueControl):
             return
         items = [self._state.item(vm) for vm in wave.vms]
         intents = [
-            make_intent(require_vm(run.cluster, item.vm), plan, item, run.bans)
-            for item, plan in zip(items, wave.plans, strict=True)
+            make_intent(run, plan, item) for item, plan in zip(items, wave.plans, strict=True)
         ]
         with ExitStack() as entries:
             parts = [entries.enter_context(run.begin(intent)) for intent in intents]
@@ -440,9 +439,14 @@ class MoveQueue(QueueControl):
         moved meanwhile."""
         if not self._is_pending(item.vm):
             return False
-        if (why := why_obsolete(self._backend.cluster, item)) is not None:
+        why, vm = why_obsolete(self._backend.cluster, item), self._backend.cluster.vm(item.vm)
+        if why is None:
+            return True
+        if vm is not None and vm.node == item.move.node:  # It has come along with another VM.
+            self._end_item(item.vm, ItemState.SKIPPED, why)
+        else:
             self._skip(item.vm, why)
-        return why is None
+        return False
 
     def _on_progress(self, progress: Progress) -> None:
         """Show a report in the row of its move, and pass it on."""

@@ -127,7 +127,8 @@ async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
         """Return the removals of the location constraints of the moves that have not begun."""
         edits = []
         for each in list_unbegun():
-            edits += clearing_own(require_vm(run.cluster, each.vm), each.target, ())
+            vm = require_vm(run.cluster, each.vm)
+            edits += clearing_own(run.cluster, vm, each.target, preference=each.preference)
         return edits
 
     def list_edits(_: Cluster) -> list[Command]:

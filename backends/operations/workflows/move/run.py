@@ -13,7 +13,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clearing_own, removed_by_move
+from backends.analysis.constraints import clearing_own
 from backends.analysis.moves.outcome import (
     GUARDED,
     SETTLED_S,
@@ -185,8 +185,6 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
     constraint, and the settings on its own VM. Raises `Refused`."""
     names = {each.vm for each in moves}
     kept = {each.vm for each in moves if each.keep}
-    # The first releases did not record which constraints a move may remove.
-    is_old = any(entry.intent.run is None for entry in run.entries)
 
     def list_edits(cluster: Cluster) -> list[Command]:
         """Return the removals of the moves' location constraints, except those that are meant to
@@ -195,8 +193,9 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
         for move in moves:
             vm = cluster.vm(move.vm)
             if vm is not None and not move.keep:
-                earlier = removed_by_move(vm, move.target) if is_old else move.removed
-                edits += clearing_own(vm, move.target, earlier)
+                # What stood in the way of a move stays if the VM has not arrived.
+                removed = move.removed if vm.node == move.target else ()
+                edits += clearing_own(cluster, vm, move.target, removed, move.preference)
         return edits
 
     def list_spent_records(_: Cluster) -> list[Record]:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain
 
-from backends.analysis.constraints import clear_command, left_over, removable
+from backends.analysis.constraints import find_preference, plan_clearing, removed_by_move
 from backends.analysis.moves.queue import QueueItem
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.analysis.op_history import calls, ran_on_before
@@ -18,21 +18,23 @@ from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.text import all_of, with_label
+from backends.model.text import all_of
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.feasibility import find_busy
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
-from backends.operations.workflows.move.preferences import describe_lost_preferences
 
 
-def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> MoveIntent:
-    """Return what the journal keeps of a move. `bans`: the ids of the bans that it may remove.
-    Raises `Refused` if the plan is refused."""
+def make_intent(run: Run, plan: Plan, item: QueueItem) -> MoveIntent:
+    """Return what the journal keeps of a move. Raises `Refused` if the plan is refused, or would
+    remove a constraint that the operator has not seen."""
     if plan.verdict.kind is VerdictKind.REFUSED:
         raise Refused("; ".join(plan.verdict.reasons))
+    vm = require_vm(run.cluster, item.vm)
+    removed = () if plan.keep else removed_by_move(run.cluster, vm, plan.node)
+    require_known(vm.id, [each.id for each in removed], run.constraints)
     return MoveIntent(
         vm=vm.id,
         source=vm.node,
@@ -41,7 +43,8 @@ def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> M
         confirmed=tuple(dict.fromkeys((*plan.verdict.reboots, *item.move.reboots))),
         calls=calls(vm),
         keep=plan.keep,
-        removed=() if plan.keep else removable(vm, plan.node, bans),
+        removed=removed,
+        preference=find_preference(run.cluster, vm),
         queued_at=item.queued_at,
         undoes=item.move.undoes,
     )
@@ -63,13 +66,6 @@ async def send_moves(
     for vm, node in targets.items():
         run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
     edits = [constraint_commands.moves(targets, keep=permanent)]
-    lost: dict[str, str] = {}
-
-    def list_edits(cluster: Cluster) -> list[Command]:
-        """Return the edits, and remember which preferences they overwrite in this state."""
-        lost.update(describe_lost_preferences(cluster, targets))
-        return edits
-
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
             what = f"Pacemaker does not answer on any node: {silence.reason}"
@@ -83,15 +79,13 @@ async def send_moves(
         if turns:
             edits.append(constraint_commands.take_turns(turns))
             check = partial(_require_independent, run.backend, plans)
-        await run.change(list_edits, Stage.MOVING, check=check)
+        await run.change(lambda _: edits, Stage.MOVING, check=check)
     except VmferryError as error:
         may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
         if isinstance(error, Refused) or not may_have_arrived:
             for entry in run.entries:
                 entry.close(f"not sent: {error.what}", End.NOT_MOVED)
         raise
-    for vm, text in lost.items():
-        run.about(vm).say(Stage.MOVING, with_label("note", text), is_note=True)
 
 
 def _with_confirmed_risks(run: Run, verdicts: Sequence[Verdict], moved: Collection[str]) -> Run:
@@ -122,7 +116,11 @@ async def _require_idle_companions(backend: Backend, verdicts: Sequence[Verdict]
 def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
     """Return the commands for which a move needs permission."""
     history = [history_commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
-    return (*history, constraint_commands.move(vm.id, node), clear_command(vm, node))
+    return (
+        *history,
+        constraint_commands.move(vm.id, node),
+        constraint_commands.clear_move(vm.id, node),
+    )
 
 
 async def plan_together(
@@ -138,7 +136,7 @@ async def plan_together(
         return None
     steps = [[constraint_commands.moves(places)]]
     if not keep:
-        steps.append([clear_command(vm, places[vm.id]) for vm in vms])
+        steps.append([plan_clearing(cluster, vm, places[vm.id]) for vm in vms])
     actions = chain.from_iterable(await backend.simulate_states(steps))
     return _plan_from_actions(cluster, places, actions, keep=keep)
 
@@ -176,8 +174,7 @@ async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
         return
     places = {vm: plan.node for plan in plans for vm in plan.vms}
     dependents = await find_dependents(backend, [*places])
-    has_constraint = any(left_over(require_vm(backend.cluster, vm)) for vm in places)
-    is_free = not has_constraint and not any(dependents.values())
+    is_free = not any(dependents.values())
     if not is_free or await plan_together(backend, places, keep=plans[0].keep) is None:
         raise Entangled(f"{all_of(places)} can no longer be moved in one write")
 
@@ -193,11 +190,11 @@ async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
     return all_arrive and all(a.resource in places or a.what in planned_actions for a in predicted)
 
 
-def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
-    """Raise `Refused` if the move would remove a ban that its plan did not show."""
-    if new := all_of(each for each in verdict.lifted if each not in confirmed):
+def require_known(vm: str, removed: Iterable[str], confirmed: Collection[str]) -> None:
+    """Raise `Refused` if a move would remove constraints, by id, that its plan did not show."""
+    if new := all_of(each for each in removed if each not in confirmed):
         what = f"somebody has set {new} since the plan was made, and the move would remove that"
-        raise MoveRefused(verdict.vms[0], what, fix="check the new plan")
+        raise MoveRefused(vm, what, fix="check the new plan")
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
@@ -207,7 +204,7 @@ async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
         return
     for plan in plans:
         new = (await backend.plan(plan.vms, plan.node, keep=plan.keep)).verdict
-        require_no_new_ban(new, plan.verdict.lifted)
+        require_known(plan.vms[0], new.lifted, plan.verdict.lifted)
         if not new.no_worse_than(plan.verdict):
             raise MoveRefused(
                 plan.vms[0],

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import batches, needs_own_batch
+from backends.analysis.moves.batches import batches, lifts_ban, needs_own_batch
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.queue import QueueItem, QueueState
 from backends.backend import Backend
@@ -28,7 +28,7 @@ from backends.operations.workflows.move.delays import (
 from backends.operations.workflows.move.start import (
     can_run_together,
     plan_together,
-    require_no_new_ban,
+    require_known,
 )
 
 Advice = Callable[[Verdict], Verdict]
@@ -106,7 +106,9 @@ def _can_wait_in_cib(cluster: Cluster, item: QueueItem, *, keep: bool) -> bool:
         return False  # Its target's memory is checked only when the earlier moves have ended.
     if item.move.keep != keep:
         return False
-    return not why_obsolete(cluster, item) and not find_restart(cluster, item.vm)
+    if why_obsolete(cluster, item) or find_restart(cluster, item.vm):
+        return False
+    return not lifts_ban(require_vm(cluster, item.vm), item.move.node)
 
 
 async def _plan_batch(
@@ -124,14 +126,14 @@ async def _plan_batch(
             if not is_due(item):
                 continue
             plan = await _plan_move(run.backend, item, advised)
-            require_no_new_ban(plan.verdict, run.bans)
+            require_known(item.vm, plan.verdict.lifted, run.constraints)
         except VmferryError:
             if plans:
                 break  # it is tried again when these have arrived
             raise
         vm = require_vm(expected.apply_to(run.cluster), item.vm)
         is_risky = plan.reboots or needs_own_batch(vm) or vm.id in expected.tied
-        alone = is_risky or item.move.waits_for_room
+        alone = is_risky or item.move.waits_for_room or plan.verdict.lifted
         if plans and (alone or plan.keep != plans[0].keep):
             break
         plans.append(plan)

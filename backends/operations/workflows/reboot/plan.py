@@ -8,12 +8,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.constraints import find_ban, find_preference
 from backends.analysis.moves.batches import move_commands, with_history_cleared
-from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided, list_wishes
+from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided
 from backends.analysis.moves.placement import sort_largest_first
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
-from backends.model.cluster import VM, Cluster, ConstraintKind
+from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.overview import Row
 from backends.model.plan import Action, ActionKind, Command
@@ -233,9 +234,8 @@ def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[Step]) ->
     """Return the change that starts a VM on this node, unless its own constraints choose one.
     `undo`: the steps that revert its shutdown."""
     known = cluster.vm(vm)
-    for each in list_wishes(cluster, known) if known else ():
-        if each.kind is ConstraintKind.PREFER or each.node == node:
-            return Change(ChangeKind.START, tuple(undo), vm=vm)
+    if known and (find_preference(cluster, known) or find_ban(cluster, known, node)):
+        return Change(ChangeKind.START, tuple(undo), vm=vm)
     steps = (
         Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
         *undo,

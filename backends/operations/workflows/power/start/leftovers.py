@@ -45,5 +45,5 @@ def _list_edits(cluster: Cluster) -> list[Command]:
     edits = [hold.end for hold in list_held(r for r in records if r.cause == r.resource)]
     for record in records:
         if record.prefers and (vm := cluster.vm(record.resource)):
-            edits += clearing_own(vm, record.prefers, ())
+            edits += clearing_own(cluster, vm, record.prefers)
     return edits
