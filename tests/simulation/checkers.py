@@ -91,6 +91,8 @@ def check_exit(trial: Trial, process: Process) -> Iterator[str]:
     """Check a vmferry that has ended by itself."""
     if process is trial.main:
         yield from check_exit_code(trial, process)
+        if process.code == 0 and (lost := trial.list_lost_constraints()):
+            yield f"{process} exited with 0, but the site has lost {_join_ids(lost)}"
     own = trial.conduct[process].changed & trial.witness.settings()
     if process.code == 0 and (records := {each for each in own if "name=vmferry-run" in each}):
         yield f"{process} exited with 0, but has left {_join_ids(records)}"

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from backends.clusters.simulated import World
+from backends.clusters.simulated.commands import prefer
 from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.state import Guest, MiB, State
 from backends.doctor.checks.storage import drbd
@@ -69,7 +70,23 @@ def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Rol
     others = [name for name in state.hosts if name != source]
     if seed % 2 == 0:  # the first node is the DC, which would always be the source
         state.hosts = {others[-1]: state.hosts[others[-1]], **state.hosts}
-    return world, Roles(VM, source, others[0], others[-1])
+    roles = Roles(VM, source, others[0], others[-1])
+    if seed % 16 == 13 and not is_outage:
+        add_homes(world, roles)
+    return world, roles
+
+
+def add_homes(world: World, roles: Roles) -> None:
+    """Let each of the five VMs prefer its node, as `crm resource move` leaves it, and ban `VM` from
+    a node that is not its target."""
+    state = world.state
+    guests = [state.guests[name] for name in NAMES if state.guests[name].host]
+    homes = [prefer(each.id, each.host) for each in guests]
+    state.constraints = [each for each in state.constraints if each not in homes] + homes
+    state.configured()
+    if roles.third != roles.target:
+        by_hand(world, f"crm_resource --ban -r {VM} -N {roles.third}")
+    world.live_through(iter([_SETTLED_S]))
 
 
 def _draw_traits(state: State, chance: random.Random) -> None:

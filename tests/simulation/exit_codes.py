@@ -51,7 +51,8 @@ def _could_move_freely(trial: Trial) -> bool:
     """Tell whether no constraint had a say in the place of the VM when vmferry began."""
     state, vm = trial.outset.state, trial.roles.vm
     is_colocated = any(vm in (g.colocated_with, g.apart_from) for g in state.guests.values())
-    return not is_colocated and not state.guests[vm].preferences
+    has_home = any(each.id == f"cli-prefer-{vm}" for each in state.constraints)
+    return not (is_colocated or has_home or state.guests[vm].preferences)
 
 
 def _list_left_behind(trial: Trial, process: Process) -> list[str]:

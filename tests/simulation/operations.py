@@ -10,7 +10,7 @@ from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import FenceDevice, Stage, State
 from backends.model.replace import replace
-from simulation.clusters import DEPENDENT, NEIGHBOUR, VM, Roles, by_hand
+from simulation.clusters import DEPENDENT, NEIGHBOUR, VM, Roles, add_homes, by_hand
 from simulation.witness import STORAGE, copying, is_storage_stopped
 
 Goal = Callable[[State, Roles], object]
@@ -48,6 +48,8 @@ class Operation:
     """Whether the VM has its disk on DRBD. Otherwise it has none."""
     fences_source: bool = False
     deletes_orders: bool = False
+    displaces: str = ""
+    """The VM that it sends to another node, and whose own preference it may remove for that."""
 
 
 def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
@@ -113,6 +115,11 @@ def _lined_up(world: World, roles: Roles) -> None:
         guest.after = ()
         _typed(*(each.format(vm=vm, target=roles.source) for each in _MIGRATE))(world, roles)
         guest.memory_bytes *= factor
+
+
+def _lined_up_at_home(world: World, roles: Roles) -> None:
+    _lined_up(world, roles)
+    add_homes(world, roles)
 
 
 def _copying(world: World, roles: Roles) -> None:
@@ -256,7 +263,7 @@ _OWN_CONSTRAINTS, _ROLE = "cli-(prefer|ban)-{vm}", "name=target-role"
 _FITNESS = "id={vm}-(migrate_|meta-allow-migrate)"
 _RESOURCE = r"^(?!.*(vmferry-|name=maintenance)).*\b{vm}\b"
 """All that names the VM, but for what is set for a while."""
-_MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE)
+_MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE, displaces=VM)
 _SHUT_DOWN, _MARKS = "shutdown-cluster --allow-reboot", f"{_ROLE}|name=vmferry-shutdown"
 _POWER_OFF = f"{_SHUT_DOWN} --until nodes"
 _SHUTDOWN = Operation(
@@ -290,11 +297,19 @@ _EVACUATION = Operation(
     needs_all_nodes=True,
     has_queue=True,
 )
+_REBOOT = Operation(
+    "rolling-reboot {source}",
+    has_booted,
+    goes_on="rolling-reboot --continue",
+    bare=(_STANDBY, _FENCE, _UNSTANDBY),
+    needs_all_nodes=True,
+)
 _MIGRATE_BACK = (_MOVE.replace("{target}", "{source}"), _CLEAR)
 OPERATIONS = {
     "migrate": _MIGRATION,
     "move": replace(_MIGRATION, line="move {vm} {target}"),
     "migrate-again": replace(_MIGRATION, setup=_there_and_back),
+    "migrate-from-home": replace(_MIGRATION, setup=add_homes),
     "migrate-busy": replace(_MIGRATION, setup=_busy),
     "migrate-long": replace(_MIGRATION, setup=_long),
     "migrate-tied": replace(_MIGRATION, setup=_tied),
@@ -303,6 +318,7 @@ OPERATIONS = {
         lambda s, r: s.guests[NEIGHBOUR].host == r.target,
         setup=_tied,
         bare=tuple(each.replace("{vm}", NEIGHBOUR) for each in _MIGRATE),
+        displaces=NEIGHBOUR,
     ),
     "migrate-keep": Operation(
         "migrate {vm} {target} --keep --protect",
@@ -366,6 +382,7 @@ OPERATIONS = {
     "evacuate": _EVACUATION,
     "evacuate-singly": replace(_EVACUATION, line="evacuate {source} --at-once 1"),
     "evacuate-many": replace(_EVACUATION, setup=_lined_up, is_on_drbd=False),
+    "evacuate-homes": replace(_EVACUATION, setup=_lined_up_at_home, is_on_drbd=False),
     "evacuate-standby": replace(_EVACUATION, line="evacuate {source} --standby", has_queue=False),
     "unstandby": Operation(
         "unstandby {source}",
@@ -404,13 +421,8 @@ OPERATIONS = {
         setup=_unfenced,
         bare=("stonith_admin --confirm {source}",),
     ),
-    "rolling-reboot": Operation(
-        "rolling-reboot {source}",
-        has_booted,
-        goes_on="rolling-reboot --continue",
-        bare=(_STANDBY, _FENCE, _UNSTANDBY),
-        needs_all_nodes=True,
-    ),
+    "rolling-reboot": _REBOOT,
+    "rolling-reboot-homes": replace(_REBOOT, setup=add_homes),
     "shutdown-cluster": _SHUTDOWN,
     "shutdown-nodes": replace(
         _SHUTDOWN,

@@ -7,7 +7,7 @@ import asyncio
 
 import pytest
 
-from backends.analysis.constraints import clearing_all
+from backends.analysis.constraints import _remove, clearing_all
 from backends.clusters.simulated import node_faults
 from backends.model.commands import guest_commands, power_commands
 from backends.model.errors import Refused
@@ -37,6 +37,10 @@ async def _take_back_at_once(operation) -> None:
 
 def _keep_maintenance(cluster, vm, way):
     return replace(make_intent(cluster, vm, way), maintenance=vm.own_maintenance)
+
+
+def _clear_all(_cluster, vm, *_, **__):
+    return clearing_all(vm) if vm.constraints else ()
 
 
 async def _find_none(*_) -> frozenset[str]:
@@ -88,7 +92,7 @@ FAULTS = {
             "operations.workflows.evacuation.cleanup.has_move_constraint": lambda vm, _: bool(
                 vm.constraints
             ),
-            "operations.workflows.evacuation.cleanup.clearing_own": lambda vm, *_: clearing_all(vm),
+            "operations.workflows.evacuation.cleanup.clearing_own": _clear_all,
         },
         "evacuate hand-bans-it",
         "removed a colleague's",
@@ -126,6 +130,20 @@ def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.Monke
         found = next((each for each in results if complaint in "\n".join(each.complaints)), None)
     assert found is not None
     assert not run(found.case).complaints
+
+
+@pytest.mark.parametrize("operation", ["evacuate-homes", "rolling-reboot-homes"])
+@pytest.mark.parametrize(
+    ("name", "faulty", "lost"),
+    [
+        ("operations.workflows.evacuation.cleanup.clearing_own", _clear_all, "cli-ban-web1"),
+        ("analysis.constraints._clear", lambda _, vm, each, *__: _remove(vm, each), "cli-prefer-"),
+    ],
+)
+def test_a_lost_constraint_of_the_site_is_found(operation, name, faulty, lost, monkeypatch):
+    assert not run(Case(0, operation)).complaints
+    monkeypatch.setattr(f"backends.{name}", faulty)
+    assert f"the site has lost {lost}" in "\n".join(run(Case(0, operation)).complaints)
 
 
 async def _destroy_and_prove(run, intent, *more):

@@ -220,7 +220,13 @@ class Trial:
     def _leftovers(self) -> set[str]:
         changed = self.witness.settings() ^ self._before
         changed -= self.set_by_hand | self._removed_by_hand
+        displaced = f"cli-prefer-{self.operation.displaces}"
+        changed -= {each for each in self._before if get_id(each) == displaced}
         return {each for each in changed if not self.is_purpose(each)}
+
+    def list_lost_constraints(self) -> set[str]:
+        """Return the site's bans and preferences that are missing, though nobody has meant that."""
+        return {each for each in self._leftovers() & self._before if " id=cli-" in each}
 
     def is_at_goal(self) -> bool:
         """Tell whether the goal holds, apart from the constraints that others have set since."""
