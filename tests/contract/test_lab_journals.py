@@ -34,7 +34,7 @@ from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
-WITH_PATCHES = ("3b3cbee7", "1f5bfed7")
+WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc")
 
 
 @pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
@@ -77,7 +77,8 @@ def rebuild(folder: Path, *, last_was_sent: bool = True) -> SimulatedBackend:
 
 
 @pytest.mark.parametrize(
-    "case", sorted(path.name for path in SAMPLES.glob("*-*ed") if "closed" not in path.name)
+    "case",
+    sorted(path.name for end in ("killed", "interrupted") for path in SAMPLES.glob(f"*-{end}")),
 )
 @virtually
 async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None:
@@ -97,6 +98,24 @@ async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None
         assert b"vmferry-" not in await backend.configuration()
         if case.startswith(WITH_PATCHES):
             assert b"on-fail" not in await backend.configuration()
+
+
+@virtually
+async def test_a_paused_rolling_reboot_is_continued(tmp_path: Path) -> None:
+    folder = SAMPLES / "addf79dc-rolling-reboot-paused"
+    journal = Journal(shutil.copytree(folder, tmp_path / "acts"))
+    cluster = rebuild(folder)
+    # The evacuation has sent this, and its journal is closed.
+    typed(cluster, "crm_standby", "--node", "charlie", "--update", "on")
+    async with living(cluster) as backend:
+        state = backend.world.state
+        before, node_boots = boots(backend), state.hosts["charlie"].boots
+        assert b"vmferry-rolling-reboot" in await backend.configuration()
+        await confirm_and_run(await propose_rest(Context(backend, journal)))
+        assert (state.guests["app1"].host, state.hosts["charlie"].boots) == ("charlie", node_boots)
+        assert (left_behind(backend), boots(backend)) == ([], before)
+        assert b"vmferry-" not in await backend.configuration()
+    assert not list((tmp_path / "acts").glob("*.jsonl"))
 
 
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
@@ -124,6 +143,11 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
             [resource_commands.release("app1", None), constraint_commands.clear("web2")],
         ),
         ("1f5bfed7-evacuate-interrupted", [constraint_commands.clear("web1")]),
+        (
+            "addf79dc-migrate-killed",
+            [resource_commands.release("app1", None), constraint_commands.clear("web2")],
+        ),
+        ("addf79dc-evacuate-interrupted", [constraint_commands.clear("web1")]),
     ],
 )
 def test_records_are_reverted_in_the_real_cib(case, edits) -> None:
@@ -202,7 +226,7 @@ async def test_a_rolling_reboot_may_lose_only_what_was_accepted(overlay, tmp_pat
         assert (rebooted(backend, before), backend.world.state.hosts["bravo"].boots) == ({"db1"}, 2)
 
 
-@pytest.mark.parametrize("case", ["1f5bfed7-shutdown", "1f5bfed7-start"])
+@pytest.mark.parametrize("case", ["1f5bfed7-shutdown", "1f5bfed7-start", "addf79dc-shutdown"])
 @virtually
 async def test_the_marks_of_a_shutdown_bring_each_vm_back_as_it_was(case, tmp_path):
     journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
@@ -213,7 +237,8 @@ async def test_the_marks_of_a_shutdown_bring_each_vm_back_as_it_was(case, tmp_pa
     state.name = "lab"
     for primitive in cib.xpath("//primitive[@type='VirtualDomain']"):
         name = primitive.get("id")
-        guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, target_role="Stopped")
+        role = str(primitive.xpath("string(*/nvpair[@name='target-role']/@value)"))
+        guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, target_role=role)
         guest.shutdown_mark = str(primitive.xpath(f"string({mark})")) or None
         state.guests[name] = guest
         state.touch(guest)
