@@ -18,7 +18,7 @@ from backends.doctor.checks.storage.filesystem_types import LOCAL
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import host_names
+from backends.doctor.probes import HOSTNAME, host_names
 from backends.doctor.resources import Resource as CibResource
 from backends.model.commands.resource_commands import set_meta
 from backends.model.errors import BadAnswer
@@ -78,6 +78,16 @@ _DIVERGED = Impact(
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
     yield from (STATUS, SHOW, PROC, CONFIGURED)
+
+
+def last_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    """Ask for the host names, if DRBD does not know the nodes by Pacemaker's names."""
+    for own in _devices(context).values():
+        for view in own.values():
+            peers = [peer.name for peer in view.resource.peers]
+            if peers and set(context.nodes).isdisjoint(peers):
+                yield HOSTNAME
+                return
 
 
 class _Use(Struct, frozen=True):
@@ -554,4 +564,8 @@ def _try(parse: Callable[[str], T], text: str) -> T | None:
         return None
 
 
-KIND = Kind("DRBD", opens=Question(("drbd",), judge, probes), replica_sets=replica_sets)
+KIND = Kind(
+    "DRBD",
+    opens=Question(("drbd",), judge, probes, last_probes=last_probes),
+    replica_sets=replica_sets,
+)

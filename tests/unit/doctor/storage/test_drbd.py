@@ -309,8 +309,9 @@ def test_a_peer_is_found_by_a_host_name_that_does_not_resemble_its_node() -> Non
         "alpha": {PLACES: places("alpha", BELOW), **eight("proc-drbd-8.4")},
         "bravo": {PLACES: places("bravo", BELOW), drbd.PROC.name: split("bravo")},
     }
-    outputs["alpha"]["hostname"] = "storage-1.example\n"
     outputs["bravo"][drbd.CONFIGURED.name] = config
+    assert [each.name for each in drbd.last_probes(context(outputs, DISK), "alpha")] == ["hostname"]
+    outputs["alpha"]["hostname"] = "storage-1.example\n"
     (finding,) = bad(list(suite.judge(context(outputs, DISK))))
     assert "not connected to alpha" in finding.seen
     assert not finding.affects("web", "alpha", "charlie")
