@@ -287,7 +287,9 @@ def _write_operations(guest: Guest) -> Iterator[str]:
             words["on-fail"] = on_fail
         sets = [
             _write_set("instance_attributes", f"{words['id']}-parameters", lasting),
-            _write_set("instance_attributes", f"vmferry-{guest.id}-tuning", tuning),
+            _write_set(
+                "instance_attributes", f"vmferry-{guest.id}-tuning", tuning, score="INFINITY"
+            ),
         ]
         yield write_element("op", words, sets)
 
@@ -318,12 +320,12 @@ def _write_dependencies(guest: Guest) -> Iterator[str]:
             yield write_element("rsc_colocation", words)
 
 
-def _write_set(kind: str, set_id: str, pairs: Mapping[str, str]) -> str:
+def _write_set(kind: str, set_id: str, pairs: Mapping[str, str], **attributes: str) -> str:
     """Return a set of attributes, or nothing if it would be empty."""
     if not pairs:
         return ""
     written = [_write_pair(f"{set_id}-{key}", key, value) for key, value in pairs.items()]
-    return write_element(kind, {"id": set_id}, written)
+    return write_element(kind, {"id": set_id, **attributes}, written)
 
 
 @lru_cache(maxsize=1024)
