@@ -12,6 +12,7 @@ from backends.model.errors import WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.text import some_of
 from backends.operations.workflows.move.clear import (
+    Leftovers,
     find_abandoned,
     propose_clear,
     propose_clears,
@@ -37,8 +38,8 @@ from tui.cli.session import Session
 @VMS
 @takes_change_options()
 def clear(session: Session, given: ChangeOptions, vm: str) -> int:
-    """Remove the constraints that moves have left on VM, and take back what an abandoned operation
-    has set for it: on-fail=block, tuning, maintenance mode.
+    """Remove the constraints that moves and bans have left on VM. After an abandoned operation,
+    take back only what that has set: its constraint, on-fail=block, tuning, maintenance mode.
 
     Shows the constraints and what Pacemaker would do without them, and asks first.
     """
@@ -69,7 +70,7 @@ async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
         if skipped := [vm for vm in with_leftovers if vm not in cleared]:
             raise WorkflowFailed(f"skipped {some_of(skipped)}", fix="the plan says why")
 
-    removed = [constraint_document(each) for vm in cleared for each in constraints[vm]]
+    removed = [constraint_document(c) for part in proposal.plan for c in part.plan.constraints]
     document = {"vm": None, "constraints": removed, **actions_document(proposal)}
     await cli.offer(proposal, document, subject, require_complete=require_all)
 
@@ -87,5 +88,7 @@ async def _clear_one(typed: str, cli: Invocation) -> None:
         cli.report_needless(subject, f"no move has left a constraint on {name}")
         return
     proposal = await propose_clear(cli.context, name)
+    if isinstance(proposal.plan, Leftovers):
+        constraints = proposal.plan.constraints
     document = {"vm": name, "constraints": list(map(constraint_document, constraints))}
     await cli.offer(proposal, document | actions_document(proposal), subject)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.analysis.constraints import find_preference
 from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import SupervisionIntent
@@ -64,7 +65,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         nonlocal is_anchored
         now = require_vm(backend.cluster, vm.id)
         may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
-        if may_leave and (anchor := await _choose_anchor(run, now, failed.node)):
+        if may_leave and (anchor := await _choose_anchor(run, now, failed)):
             run.say(
                 Stage.CLEARING, f"to keep {vm.id} on {failed.node}, vmferry will {anchor.purpose}"
             )
@@ -107,13 +108,17 @@ def _describe_failure(vm: VM, failed: Operation) -> str:
     return f"the migration of {vm.id} to {failed.target} failed{reason}"
 
 
-async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
+async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     """Return the command that keeps a recovered VM on its source: the end of this operation's
     standby or ban, or a location constraint. Raises `Refused` if none does.
 
     Return `None` if the VM stays anyway, or must migrate again with a VM that it is tied to.
     """
-    backend, cluster = run.backend, run.cluster
+    backend, cluster, source = run.backend, run.cluster, failed.node
+    if failed.target is not None and _was_going_home(run, vm, failed.target):
+        # The recovery would delete the VM's own preference. A record keeps one that is displaced.
+        purpose = f"suspend its preference for {failed.target} until `vmferry clear {vm.id}`"
+        return replace(constraint_commands.pin({vm.id: source}), purpose=purpose)
     recovery = list_rescue_commands(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 
     def leaves(action: Action) -> bool:
@@ -131,6 +136,15 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     if vm.id in run.safeguards.tied and all(each.kind is ActionKind.MIGRATE for each in planned):
         return None
     raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
+
+
+def _was_going_home(run: Run, vm: VM, target: str) -> bool:
+    """Return whether the VM's own preference has caused its migration, since this operation has
+    ended the target's standby."""
+    own = find_preference(run.cluster, vm)
+    if own is None or own.node != target or own not in vm.constraints:
+        return False
+    return run.has_sent(node_commands.delete_standby(target))
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:

@@ -17,6 +17,7 @@ from backends.model.errors import Refused
 from backends.model.overview import Editable, Fate, Row
 from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
+from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.planning.completion import complete, with_report
@@ -35,6 +36,7 @@ from backends.operations.planning.proposal import (
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.sending.run import Run
 from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.evacuation.abandoned import find_left_behind
 from backends.operations.workflows.evacuation.plan import Outcome
 from backends.operations.workflows.reboot.journal import (
     GO_ON,
@@ -338,6 +340,9 @@ def _draft_turns(
     moving = {action.resource for action in actions}
     staying = (row for row in plan.staying if row.vm not in moving)
     policy = replace(context.policy, protect=context.policy.protect or plan.reboot.protect)
+    adopted: list[Record] = []
+    for turn in plan.turns:
+        adopted += find_left_behind(context.backend.cluster, turn.node)
     return Proposal(
         context=replace(context, policy=policy),
         plan=plan,
@@ -350,6 +355,7 @@ def _draft_turns(
             turns=tuple((turn.node, tuple(_list_net_moves(turn))) for turn in plan.turns),
             commands=plan.commands,
             actions=actions,
+            adopted=tuple(adopted),
         ),
         traits=Traits(in_turns=True, has_checklist=True),
         table=VmTable(

@@ -53,6 +53,7 @@ from backends.operations.supervising.closing import ClosingCheck
 from backends.operations.supervising.lifecycle import supervise
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.evacuation.abandoned import revert_left_behind
 from backends.operations.workflows.evacuation.plan import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
 from backends.operations.workflows.move.queue import MoveQueue, within
@@ -417,6 +418,8 @@ class _Round:
             if evacuation.queue is not None:
                 self._on_queue(evacuation.queue)
             await evacuation.run()
+            if kept := await revert_left_behind(run, node):
+                run.say(Stage.CLEARING, kept, is_note=True)
         if not require_node(backend.cluster, node).standby:
             raise WorkflowFailed(f"its evacuation was stopped before {node} went into standby")
 

@@ -164,6 +164,28 @@ async def test_a_colleague_finishes_one_that_was_killed_in_standby(
     assert (list_constraints(backend), backend.cluster.records) == (site, ())
 
 
+async def test_a_colleague_reboots_the_node_of_a_killed_evacuation(
+    backend, journal, colleague, site
+):
+    residents = running_on(backend, "alpha")
+    await kill_evacuation(backend, journal, is_copying)
+    await rolling_reboot(backend, await plan_rolling_reboot(backend, ["alpha"]), colleague, ignore)
+    assert (list_constraints(backend), backend.cluster.records) == (site, ())
+    assert running_on(backend, "alpha") == residents
+
+
+async def test_a_home_outlasts_a_failed_return(backend, journal, colleague, site):
+    before = boots(backend)
+    await evacuate(backend, "alpha", VM_BY_VM, journal, ignore)
+    backend.world.fail_next_migration("web1")
+    with pytest.raises(VmferryError, match="web1 keeps running on bravo"):
+        await end_standby(backend, "alpha", journal, ignore)
+    await backend.advance(60)
+    await clear(backend, "web1", colleague, ignore)
+    assert (list_constraints(backend), backend.cluster.records) == (site, ())
+    assert (place(backend, "web1"), boots(backend)) == ("alpha", before)
+
+
 async def test_a_colleague_completes_a_partial_evacuation(backend, journal, colleague, site):
     guest = backend.world.guest("web1")
     guest.allow_migrate = False
