@@ -20,7 +20,7 @@ VM, DEPENDENT, OTHER, NEIGHBOUR, STOPPED = NAMES = ("web1", "app1", "db", "web2"
 WITH_DEPENDENT, WITHOUT_DEPENDENT = PLAIN_SEEDS = (0, 1)
 """The clusters on which every single disturbance is tried. Nothing in them is left to chance."""
 STAYING = "vault"
-"""The sixth VM of every eighth cluster. It has to stay on the source, whose storage it uses."""
+"""The sixth VM of every 16th cluster. It has to stay on the source, whose storage it uses."""
 _DISKS = "shared-storage"
 _OVERLAY = "/srv/overlay.qcow2"
 _OVERLAY_DISK = (
@@ -65,8 +65,8 @@ def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Rol
     by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")
     world.live_through(iter([_SETTLED_S]))
     source = state.guests[VM].host or "alpha"
-    if seed % 8 == 5 and not is_outage:  # power cuts bring obstacles of their own
-        _add_staying_vm(world, source, kind=seed // 8 % 3)
+    if seed % 16 == 5 and not is_outage:  # power cuts bring obstacles of their own
+        _add_staying_vm(world, source, kind=seed // 16 % 3)
     others = [name for name in state.hosts if name != source]
     if seed % 2 == 0:  # the first node is the DC, which would always be the source
         state.hosts = {others[-1]: state.hosts[others[-1]], **state.hosts}

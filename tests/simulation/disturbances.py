@@ -261,7 +261,7 @@ def _overtaken(trial: Trial) -> None:
 
 
 def _by_vmferry(line: str, touches: str) -> Disturbance:
-    return Disturbance(lambda trial: trial.start(trial.colleague, line), touches=touches)
+    return Disturbance(lambda trial: trial.type_beside(line), touches=touches)
 
 
 DISTURBANCES = {

@@ -133,6 +133,7 @@ class Trial:
         """When the operation's goal last held."""
         self._has_passed_milestone = self.operation.milestone is None
         self._removed_by_hand: set[str] = set()
+        self._beside: set[Process] = set()
         self.held_on_purpose: set[str] = set()
         self._downtime = Downtime(self.witness)
         self._connections: list[Connection] = []
@@ -461,6 +462,9 @@ class Trial:
             if not conduct.is_resuming:
                 conduct.changed ^= before ^ after
             self._removed_by_hand -= after
+            if process in self._beside:  # It may mean to remove a constraint of the site.
+                gone = (each for each in self._before & before - after if " id=cli-" in each)
+                self._removed_by_hand.update(filter(conduct.may_remove, gone))
             moved = set(filter(self._is_colleagues_maintenance, after - before))
             self.set_by_hand |= moved
             self.set_by_vmferry |= after - before - moved
@@ -518,6 +522,10 @@ class Trial:
 
     def fail_command(self) -> None:
         self._is_failing = True
+
+    def type_beside(self, line: str) -> None:
+        """Let the colleague run a vmferry for a purpose of their own."""
+        self._beside.add(self.start(self.colleague, line))
 
     def type_by_hand(self, line: str) -> None:
         with self.colleague_edits():

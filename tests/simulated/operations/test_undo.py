@@ -106,7 +106,8 @@ async def test_a_ban_that_a_move_has_removed_is_set_again(journal: Journal) -> N
     async with calm() as backend:
         await make(backend, ChangeKind.BAN, "web1", journal, node="charlie", lifetime_s=86400)
         before = found(backend, "web1").constraints
-        await carry_out(move, backend, "web1", "bravo", journal)
+        await carry_out(move, backend, "web1", "charlie", journal)
+        assert not found(backend, "web1").constraints
         await undo(backend, journal)
         await undo(backend, journal)
         assert found(backend, "web1").constraints == before
