@@ -193,3 +193,25 @@ def test_a_vm_that_was_shut_down_starts_as_its_constraints_say(site, wish, is_ho
     assert site.places["web1"] is not None and (site.places["web1"] == "alpha") == is_home
     assert site.constraints == constraints
     assert bool(site.end["not_back"]) != is_home
+
+
+@pytest.mark.parametrize("options", ["", "--no-reboot --pause before"])
+def test_homes_by_preference_survive_a_rolling_reboot(site, options):
+    site.type("prefer web1 alpha", "prefer db-replica alpha")
+    constraints = {"cli-prefer-web1": "alpha", "cli-prefer-db-replica": "alpha"}
+    site.type(f"rolling-reboot alpha {options}")
+    assert set(site.plan["nodes"][0]["back_by_themselves"]) == {"web1", "db-replica"}
+    if options:
+        site.continue_as_planned()
+    else:
+        planned = outline(each["command"] for each in site.plan["commands"])
+        assert planned == outline(written(site.backend))
+    assert site.last_line.endswith("all VMs are back")
+    assert (site.places, site.constraints, site.rebooted) == (site.homes, constraints, [])
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_vm_returns_and_keeps_its_preference_for_a_node_that_is_out_of_service(site, way):
+    before, after = WAYS[way]
+    site.type(*before, "prefer web1 charlie", "evacuate charlie", *after)
+    assert (site.places["web1"], site.constraints) == ("alpha", {"cli-prefer-web1": "charlie"})
