@@ -12,6 +12,7 @@ from pathlib import Path
 
 import asyncssh
 
+from backends.aio.race import cancel
 from backends.backend import Console
 from backends.clusters.ssh import control_master, node_name
 from backends.clusters.ssh.backoff import Backoff
@@ -97,7 +98,7 @@ class SshHost(Host):
         """Known for one connection only: the next may lead to another machine."""
         self._candidate: Candidate | None = None
         self._introduced: Connection | None = None
-        self._introducing = asyncio.Lock()
+        self._asking: asyncio.Task[Introduction] | None = None
         self.introduction: Introduction | None = None
         """What the machine said of itself when it was last asked."""
         self.route: Route | None = None
@@ -123,16 +124,21 @@ class SshHost(Host):
 
     async def introduce(self, connection: Connection) -> Introduction:
         """Return which node this connection leads to. Raises `Unreachable` or `NotPermitted`."""
-        async with self._introducing:
-            said = self.introduction
-            if said is None or said.node is None or self._introduced is not connection:
-                said = await self._ask_name()
+        while True:
             if connection.is_closed():
-                raise self._lost()  # The answer may have come over the next one.
-            self._introduced, self.introduction = connection, said
-            return said
+                raise self._lost()
+            said = self.introduction
+            if said is not None and said.node is not None and self._introduced is connection:
+                return said
+            # The searches for all nodes share one question, which outlasts those that end early.
+            if self._asking is None or self._asking.done():
+                self._asking = asyncio.create_task(self._ask_name(connection))
+                self._asking.add_done_callback(lambda task: task.cancelled() or task.exception())
+            said = await asyncio.shield(self._asking)
+            if self._introduced is connection and not connection.is_closed():
+                return said
 
-    async def _ask_name(self) -> Introduction:
+    async def _ask_name(self, connection: Connection) -> Introduction:
         try:
             # Without sudo if possible, since that may have to ask for a password.
             answer = await self._run(node_name.COMMAND, b"", _INTRODUCTION_S, False, None)
@@ -142,6 +148,8 @@ class SshHost(Host):
                 said = node_name.parse_introduction(answer.stdout.decode(errors="replace"))
         except TimedOut as error:
             raise Unreachable(error.what, where=error.where, fix=error.fix) from None
+        if not connection.is_closed():  # Otherwise the answer may have come over the next one.
+            self._introduced, self.introduction = connection, said
         return said
 
     @property
@@ -235,6 +243,8 @@ class SshHost(Host):
 
     async def close(self) -> None:
         self._closed = True
+        if self._asking is not None:
+            await cancel(self._asking)
         if self._attempt is not None:
             self._attempt.cancel()
             with suppress(asyncio.CancelledError, VmferryError):

@@ -84,6 +84,18 @@ async def test_listed_aliases_are_matched_by_what_they_say(site, nodes, connect)
     assert (await pool.host("bravo").find_access()).host == "prod2"
 
 
+async def test_each_listed_host_is_asked_once_although_some_are_slow(site, nodes, connect):
+    use_aliases(site, nodes)
+    pool = await start(connect("prod1", "prod2", "prod3"))
+    wait = 'until [ "$NODE" != charlie ] || [ -e ~/go ]; do sleep 0.02; done'
+    site.program("crm_node", f'echo "$NODE" >>~/asked; {wait}; echo "$NODE"')
+    assert await ask(pool, "bravo") == "bravo"
+    await nodes["charlie"].until(lambda: nodes["charlie"].logins == 1)
+    (site.home / "go").touch()
+    assert await ask(pool, "charlie") == "charlie"
+    assert sorted((site.home / "asked").read_text().split()) == ["bravo", "charlie"]
+
+
 async def test_hosts_that_are_named_like_other_nodes_are_not_taken_for_them(site, nodes, connect):
     for name, address in zip(("bravo", "charlie", "alpha"), NODES.values(), strict=True):
         site.say(f"Host {name}", f"  HostName {address}", f"  Port {nodes['alpha'].port}")
