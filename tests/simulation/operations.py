@@ -448,3 +448,5 @@ OPERATIONS = {
         bare=_MIGRATE_BACK,
     ),
 }
+DRAWN = [name for name in OPERATIONS if "-home" not in name]
+"""Those that a seed chooses from. Its cluster decides whether the VMs have homes."""

@@ -11,7 +11,7 @@ from operator import itemgetter
 from simulation import trial
 from simulation.caching import cache_pure_functions
 from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
-from simulation.operations import OPERATIONS
+from simulation.operations import DRAWN
 from simulation.outage_trial import OutageTrial
 from simulation.outages import OUTAGES
 from simulation.trial import Case, Result
@@ -103,12 +103,12 @@ def choose_operation(chance: random.Random, names: Iterable[str]) -> str:
 def list_draws(seeds: Iterable[int]) -> Iterator[tuple[int, list[str]]]:
     """Yield each seed with the names that it draws from. Some seeds also draw a power cut."""
     for seed in seeds:
-        yield seed, list(OPERATIONS)
+        yield seed, list(DRAWN)
         if seed % _SEEDS_PER_OUTAGE == 0:
             yield seed, list(OUTAGES)
 
 
-def seeded(seed: int, names: Iterable[str] = OPERATIONS) -> Result:
+def seeded(seed: int, names: Iterable[str] = DRAWN) -> Result:
     """Two to four disturbances on a generated cluster. Some come later than the undisturbed
     operation would last, so they meet what vmferry does about the first."""
     chance = random.Random(seed)

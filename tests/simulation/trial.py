@@ -462,9 +462,10 @@ class Trial:
             if not conduct.is_resuming:
                 conduct.changed ^= before ^ after
             self._removed_by_hand -= after
-            if process in self._beside:  # It may mean to remove a constraint of the site.
-                gone = (each for each in self._before & before - after if " id=cli-" in each)
-                self._removed_by_hand.update(filter(conduct.may_remove, gone))
+            if process in self._beside:  # It is meant to move or clear the VM that it names.
+                for each in self._before & before - after:
+                    if " id=cli-" in each and find_owners(self.state, [each]) <= {*process.words}:
+                        self._removed_by_hand.add(each)
             moved = set(filter(self._is_colleagues_maintenance, after - before))
             self.set_by_hand |= moved
             self.set_by_vmferry |= after - before - moved

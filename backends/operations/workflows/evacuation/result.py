@@ -12,7 +12,7 @@ from backends.analysis.states import has_vanished, immovable_text, standing_text
 from backends.journal.intents import EvacuationIntent, Evacuee
 from backends.model.cluster import LOST, VM, Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
-from backends.operations.outcome import Outcome
+from backends.operations.outcome import Outcome, describe_news, list_places
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.workflows.evacuation.cleanup import (
@@ -71,6 +71,7 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
 async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> NoReturn:
     """End the evacuation after an error: remove its location constraints, except those that keep a
     VM from moving back, and raise `WorkflowFailed` with the node's state."""
+    places = list_places(run.cluster)
     await clear_constraints(run, intent)
     run.entry.close(f"given up: {cause.what}")
     node, cluster = intent.node, run.cluster
@@ -84,7 +85,8 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
             f"the constraints of {', '.join(held)} remain, because these VMs would return "
             "without them. To remove them: vmferry clear VM"
         )
-    raise WorkflowFailed(f"{state}; {cause.text}", where=node, fix="; ".join(fixes) or None)
+    why = f"before that, {cause.text}" if describe_news(places, cluster) else cause.text
+    raise WorkflowFailed(f"{state}; {why}", where=node, fix="; ".join(fixes) or None)
 
 
 @dataclass
