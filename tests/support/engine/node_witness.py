@@ -42,6 +42,8 @@ def watched(lab: Lab) -> Iterator[list[tuple[str, ...]]]:
             except LabError:
                 continue
             nodes = ElementTree.fromstring(status).findall("./nodes/node")
+            # While a new DC is elected, nodes in service are pending, which is shown as standby.
+            nodes = [node for node in nodes if node.get("pending") != "true"]
             out = tuple(n.attrib["name"] for n in nodes if not set(n.items()) >= _SERVES)
             if out and out not in seen:
                 seen.append(out)
