@@ -4,8 +4,8 @@
 2. the other listed hosts
 3. the node's name, as the SSH configuration has it and with the settings of the first host
 
-Each new connection is asked which node it is, except that of a plain `ssh NODE` at a site whose
-hosts are named like their nodes.
+Each new connection is asked which node it is, except one to the node's own name at a site whose
+hosts are named like their nodes. There the host key proves it, as it does for `ssh NODE`.
 """
 
 from __future__ import annotations
@@ -150,9 +150,10 @@ class NodeFinder:
 
     async def _try(self, host: SshHost) -> Connection:
         connection = await host.connect_now()
-        is_plain = host is self._own.get((self._address, False))
-        if is_plain and all(map(_is_named_like_its_node, self._listed())):
+        is_by_name = host in self._own.values()
+        if is_by_name and all(map(_is_named_like_its_node, self._listed())):
             return connection
+        is_plain = host is self._own.get((self._address, False))
         said = await host.introduce(connection)
         is_named = is_plain or (host.name == self._node and host in self._listed())
         if said.is_of(self._node) or (is_named and said.node is None):
@@ -196,9 +197,11 @@ class NodeFinder:
 
 
 def _is_named_like_its_node(host: SshHost) -> bool:
-    """`True` as long as it has not said anything else."""
+    """Whether the host, or the HostName of an alias, has the name of its node. `True` as long as it
+    has not said anything else."""
     node = host.introduction.node if host.introduction else None
-    return node in (None, host.name, host.name.partition(".")[0])
+    names = [host.name, host.route.host] if host.route else [host.name]
+    return node is None or any(node in (name, name.partition(".")[0]) for name in names)
 
 
 def _rules_out(failed: Candidate, error: VmferryError, other: Candidate) -> bool:

@@ -135,8 +135,9 @@ async def test_a_node_with_settings_of_its_own_keeps_them(site, nodes, connect):
 
 async def test_a_guess_that_leads_to_another_node_is_not_used(site, nodes, connect):
     know(site, nodes)
+    know(site, nodes, "{address}")
     nodes["bravo"].environment["NODE"] = "delta"
-    pool = await start(connect(f"alpha:{nodes['alpha'].port}"))
+    pool = await start(connect(f"{NODES['alpha']}:{nodes['alpha'].port}"))
     with pytest.raises(Unreachable, match="leads to the node delta") as failure:
         await ask(pool, "bravo")
     assert is_denial(failure.value)
