@@ -150,8 +150,12 @@ def _named_in_files(context: CheckContext) -> Mapping[str, Mapping[str, str]]:
 def host_names(context: CheckContext) -> Mapping[str, str]:
     """Return each node's host name, which need not resemble its name in Pacemaker. It is empty if
     the node has not told it."""
-    lines = {node: context.output(node, HOSTNAME.name).lines for node in context.nodes}
-    return {node: said[0].strip() if said else "" for node, said in lines.items()}
+    names = {}
+    for node in context.nodes:
+        first_line = "".join(context.output(node, HOSTNAME.name).lines[:1])
+        words = first_line.split()
+        names[node] = words[0] if len(words) == 1 else ""
+    return names
 
 
 @cached_per_context

@@ -27,8 +27,4 @@ async def test_manual_has_the_commands_of_an_abort_in_their_order():
     sent = [
         [word.replace(resource_commands.HELD, "true") for word in c.argv] for c in plan.commands
     ]
-    # vmferry names the node only if it finds deliberate bans. The manual always spares them.
-    sent[sent.index([*constraint_commands.clear("web1").argv])] = [
-        *constraint_commands.clear_move("web1", "bravo").argv
-    ]
     assert list_documented_changes(VM="web1", DOMAIN=vm.domain, TARGET="bravo") == sent

@@ -180,7 +180,7 @@ async def test_a_constraint_on_a_node_that_left_holds_no_move_up_and_can_be_remo
     state.touch(backend.world.guest(VM))
     await backend.refresh()
     await carry_out(move, backend, VM, away, journal)
-    assert [each.id for each in found(backend, VM).constraints] == [ban.id]
+    assert {each.id for each in found(backend, VM).constraints} == {ban.id, f"cli-prefer-{VM}"}
     await carry_out(clear, backend, VM, journal)
     assert left_behind(backend) == []
 

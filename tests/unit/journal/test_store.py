@@ -372,11 +372,11 @@ def test_names_on_disk_stay() -> None:
         "changes",
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands", "accepted_losses", "terms"),
-        *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
+        *("steps", "undo", "undoes", "undo_until", "removed", "preference", "queued_at"),
         *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier", "shown"),
         *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
     }
-    assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
+    assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed", "preference"]
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "update"),
         "was_restarted",

@@ -442,7 +442,8 @@ class MoveQueue(QueueControl):
         why, vm = why_obsolete(self._backend.cluster, item), self._backend.cluster.vm(item.vm)
         if why is None:
             return True
-        if vm is not None and vm.node == item.move.node:  # It has come along with another VM.
+        has_come_along = vm is not None and vm.node != item.source and vm.node == item.move.node
+        if has_come_along:
             self._end_item(item.vm, ItemState.SKIPPED, why)
         else:
             self._skip(item.vm, why)

@@ -23,7 +23,7 @@ async def guest(backend):
     world.fail_next_migration("web1")
     typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await until(lambda: found(backend, "web1").failed, "the failure")
-    backend.before_sending("remove the constraints", lambda: world.stop_pacemaker("alpha"))
+    backend.before_sending("remove the constraint of", lambda: world.stop_pacemaker("alpha"))
     return guest
 
 
