@@ -29,7 +29,11 @@ def test_a_vm_that_arrives_on_the_evacuated_node_survives_a_failed_copy(operator
         to_and_fro(lab, [WEB1], "charlie")
         aftermath.expect_removal(HOMES[WEB1])
         confirm_and_fail_copy(evacuation, WEB1, "charlie")
+        said = evacuation.said
     assert lab.where(WEB1) == "charlie"
+    # Without the standby, only the constraint of its move keeps app1 away from its home.
+    assert "vmferry clear" in said
+    operator.run("clear", APP1, "--yes").expect(DONE)
     aftermath.check()
 
 
