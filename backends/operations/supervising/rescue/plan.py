@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from backends.analysis.op_history import calls, failed_migration
+from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.journal.intents import RescueIntent
+from backends.journal.intents import MoveIntent, RescueIntent
 from backends.model.change import Hold
 from backends.model.cluster import (
     VM,
@@ -75,7 +75,8 @@ def make_intent(cluster: Cluster, vm: VM, mode: RescueMode) -> RescueIntent:
 
 def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
     """Return the constraints that an automatic rescue may remove: the preference for the target,
-    and a ban from the source if this operation has set it."""
+    and a ban from the source if this operation has set it. If the guest has reached the target of
+    this operation's move, also those that stood in its way."""
     intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
 
     def is_cause(each: Constraint) -> bool:
@@ -85,7 +86,11 @@ def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
             constraint_commands.ban(each.vm, each.node or "")
         )
 
-    return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
+    causes = [*filter(is_cause, (*vm.constraints, *vm.group_constraints))]
+    for move in (entry.intent for entry in run.entries):
+        if isinstance(move, MoveIntent) and move.vm == vm.id:
+            causes += move.removed if runs_on_after_failure(vm) == move.target else ()
+    return tuple(causes)
 
 
 def list_rescue_commands(

@@ -221,6 +221,13 @@ async def test_a_move_that_fails_restores_the_preference(backend, journal, site)
     assert (list_constraints(backend), place(backend, "web1")) == (site, "alpha")
 
 
+async def test_a_guest_that_has_arrived_is_not_sent_home_by_its_recovery(backend, journal, site):
+    backend.world.fail_next_migration("web1", "migrate_from")
+    with pytest.raises(VmferryError, match="reached bravo"):
+        await confirm_and_run(await propose_move(Context(backend, journal), ["web1"], "bravo"))
+    assert (list_constraints(backend), place(backend, "web1")) == (site - {home("web1")}, "bravo")
+
+
 async def test_a_move_removes_no_preference_that_is_newer_than_its_plan(backend, journal):
     proposal = await propose_move(Context(backend, journal), ["web1"], "bravo")
     await add(backend, home("web1"))
