@@ -103,6 +103,12 @@ def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
     return replace(present, node=move.displaced.node, expires=move.displaced.expires)
 
 
+def prefers(cluster: Cluster, vm: VM, node: str) -> bool:
+    """Whether the VM's own preference is for this node, and has not expired."""
+    own = find_preference(cluster, vm)
+    return own is not None and own.node == node and is_in_force(cluster, own)
+
+
 def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
     """Return the record of the move that has set this constraint, if any."""
     moves = (each for each in cluster.records if each.prefers and each.resource == preference.vm)

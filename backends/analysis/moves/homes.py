@@ -13,9 +13,10 @@ from backends.analysis.constraints import (
     attracts,
     find_ban,
     find_preference,
-    is_in_force,
+    prefers,
     still_moved,
 )
+from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.moves.placement import Demand, place
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.plan import Action
@@ -65,10 +66,20 @@ def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
 
 
 def _find_wish(cluster: Cluster, vm: VM) -> Constraint | None:
-    """Return the constraint of a move that is still running, or else the VM's own preference."""
-    if vm.id in still_moved(cluster):
+    """Return the VM's own preference, or else the constraint of a move that is still running."""
+    own = find_preference(cluster, vm)
+    if own is None and vm.id in still_moved(cluster):
         return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
-    return find_preference(cluster, vm)
+    return own
+
+
+def find_drawn_home(cluster: Cluster, node: str) -> dict[str, str]:
+    """Return the VMs that their preference would take to this node, each with its present one."""
+    places = {}
+    for vm in cluster.vms:
+        if vm.node not in (None, node) and prefers(cluster, vm, node) and is_preferred_on(vm, node):
+            places[vm.id] = vm.node or ""
+    return places
 
 
 def find_misfits(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
@@ -89,8 +100,7 @@ def find_unaided(cluster: Cluster, homes: Homes, actions: Iterable[Action]) -> t
     yet to be promoted, so a preference for the home counts too."""
     arrivals = {(each.resource, each.target) for each in actions}
     for vm in filter(None, map(cluster.vm, homes)):
-        own = find_preference(cluster, vm)
-        if own is not None and is_in_force(cluster, own):
-            arrivals.add((vm.id, own.node))
+        if prefers(cluster, vm, homes[vm.id]):
+            arrivals.add((vm.id, homes[vm.id]))
     held = find_held(cluster, homes)
     return tuple(vm for vm, home in homes.items() if (vm, home) in arrivals and vm not in held)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from backends.analysis.constraints import deliberate_bans, describe, why_on_purpose
+from backends.analysis.constraints import deliberate_bans, describe, prefers, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
@@ -125,7 +125,10 @@ def assess_move(
 ) -> Verdict:
     """Return the verdict on moving these VMs to this node, from the scheduler's prediction."""
     own, others = _split_actions(prediction.moved, vms)
-    afterwards = tuple(prediction.cleared or ())
+    # The prediction is without the VMs' own preferences, but one for the target is restored.
+    known = filter(None, map(cluster.vm, vms))
+    are_going_home = all(prefers(cluster, vm, node) for vm in known)
+    afterwards = () if are_going_home else tuple(prediction.cleared or ())
     actions = (*own.values(), *others, *afterwards)
 
     refusals = tuple(_explain_unmoved(cluster, vms, node, own))

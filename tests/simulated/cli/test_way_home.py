@@ -173,6 +173,32 @@ def test_a_guest_survives_if_its_return_by_itself_fails(site):
     assert (site.places, site.rebooted) == (site.homes, [])
 
 
+def test_a_vm_that_prefers_its_home_but_cannot_return_holds_up_nobody(site):
+    site.type("prefer web1 alpha", "prefer db-replica alpha")
+    constraints = site.constraints
+    site.type("rolling-reboot alpha --pause after")
+    site.guests["web1"].allow_migrate = False
+    site.world.state.touch(site.guests["web1"])
+    site.type("rolling-reboot --continue", code=1)
+    assert site.end["finished"] and "`vmferry clear web1`" in site.last_line
+    assert site.places["db-replica"] == "alpha" != site.places["web1"]
+
+    site.guests["web1"].allow_migrate = True
+    site.world.state.touch(site.guests["web1"])
+    site.type("clear web1")
+    assert (site.places, site.constraints, site.rebooted) == (site.homes, constraints, [])
+
+
+def test_a_move_home_does_not_count_on_stickiness(site):
+    site.type("prefer web1 alpha")
+    site.world.state.stickiness = 0
+    site.guests["web1"].preferences = {"bravo": 50}
+    site.guests["db-replica"].allow_migrate = False
+    site.type("evacuate alpha", code=1)
+    site.type("failback alpha")
+    assert (site.places["web1"], site.constraints["cli-prefer-web1"]) == ("alpha", "alpha")
+
+
 def test_the_plan_warns_if_the_end_of_the_standby_would_restart_a_guest(site):
     site.type("rolling-reboot alpha --pause after")
     site.guests["web1"].allow_migrate = False

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
+from backends.analysis.constraints import prefers
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import RebootIntent
@@ -35,6 +36,7 @@ from backends.operations.planning.proposal import (
 )
 from backends.operations.planning.spec import OperationSpec
 from backends.operations.sending.run import Run
+from backends.operations.states import require_vm
 from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.abandoned import find_left_behind
 from backends.operations.workflows.evacuation.plan import Outcome
@@ -396,10 +398,10 @@ def _warn_of_way_back(cluster: Cluster, turn: Turn, reboot: RollingReboot) -> It
     agreed = (*reboot.restarted, *turn.shut_down)
     stopped = stopped_guests(cluster, turn.way_back.by_end_of_standby)
     if vms := [vm for vm in stopped if vm not in agreed]:
-        yield (
-            f"the end of the standby would restart {some_of(vms)}, so the rolling reboot will stop "
-            f"at {turn.node} before that"
-        )
+        outcome = f"the rolling reboot will stop at {turn.node} before that"
+        if all(prefers(cluster, require_vm(cluster, vm), turn.node) for vm in vms):
+            outcome = f"the preference for {turn.node} will be suspended"
+        yield f"the end of the standby would restart {some_of(vms)}, so {outcome}"
 
 
 def _list_actions(turn: Turn) -> Iterator[Action]:

@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any
 
 from backends.analysis.moves.balance import find_waiting
-from backends.analysis.moves.homes import Homes, Stay, find_held, find_vms_away
+from backends.analysis.moves.homes import Homes, Stay, find_drawn_home, find_held, find_vms_away
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.queue import ItemState, confirmed
 from backends.doctor.advice import adjust_verdict
@@ -479,7 +479,7 @@ class _Round:
         self._say_step(f"returning {node} to service", TurnStep(node, returning))
         if require_node(backend.cluster, node).standby:
             async with self._supervise([node_commands.delete_standby(node)]) as run:
-                await end_standby(run, node, confirmed=restarted)
+                await _end_standby(run, node, restarted)
         await self._wait_for_libvirt(node)
         for note in list_notes(self._entry, Mark.PROMOTED, node):
             await wait_for_promotions(backend, note.places, self._report)
@@ -505,6 +505,9 @@ class _Round:
         staying = returns.staying | await self._move_vms(context, [*returns.verdicts.values()])
         for vm, home in find_vms_away(backend.cluster, homes).items():
             stay = staying.get(vm) or Stay(home, "it has left again")
+            if any(each.resource == vm and each.displaced for each in backend.cluster.records):
+                why = f"{stay.why}; its preference is suspended until `vmferry clear {vm}`"
+                stay = Stay(home, why, is_fault=True)
             mark = Mark.KEPT_AWAY if stay.is_fault else Mark.STAYS_AWAY
             self._note(mark, node, stay.why, places=((vm, home),))
             text = f"{vm} does not return to {home} ({stay.why})"
@@ -524,6 +527,20 @@ class _Round:
         skipped = queue.state.having(ItemState.SKIPPED)
         stays = {each.vm: Stay(each.move.node, each.text, is_fault=True) for each in skipped}
         return stays | find_held(self._backend.cluster, {vm: targets[vm] for vm in stays})
+
+
+async def _end_standby(run: Run, node: str, restarted: Collection[str]) -> None:
+    """End the node's standby. If that is refused, try again with the VMs that prefer the node kept
+    where they are: one of them may be unable to return, and they can be moved one by one."""
+    try:
+        await end_standby(run, node, confirmed=restarted)
+    except (Refused, WorkflowFailed) as error:
+        is_refusal = isinstance(error, Refused) or isinstance(error.__cause__, Refused)
+        places = find_drawn_home(run.cluster, node)
+        if not is_refusal or not places:
+            raise
+        await run.allowing(()).change(constraint_commands.pin(places), Stage.PREPARING)
+        await end_standby(run, node, confirmed=restarted)
 
 
 _PAUSED = {
