@@ -53,9 +53,7 @@ _MOST_CHANGES = 3
 _SPARE_CELLS = 6
 _CHECKBOXES_IN_SIGHT = 8
 _EDIT_KEYS = "xtf"
-_READ_ONLY = (
-    f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
-)
+_READ_ONLY = f"read-only: {READ_ONLY}. To carry this out, start vmferry without --read-only."
 
 
 class _ConfirmButton(Button):

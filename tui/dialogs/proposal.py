@@ -123,7 +123,7 @@ def _render_summary(proposal: AnyProposal) -> Iterator[Line]:
     yield from (Figure(styled(text), styled("·", Tone.MUTED)) for text in briefing.forecast)
     yield from map(warning, briefing.warnings)
     yield from (point(text, Tone.OK, "✔") for text in briefing.improvements)
-    yield from map(command_line, briefing.main_commands)
+    yield from map(command_line, proposal.work.brief_commands)
 
 
 def _render_without_table(proposal: AnyProposal) -> Iterator[Line]:
@@ -221,5 +221,5 @@ def _render_details(proposal: AnyProposal) -> Iterator[Line]:
     if proposal.briefing.risks:
         yield heading("Good to know")
         yield from map(point, proposal.briefing.risks)
-    if proposal.work.commands != proposal.briefing.main_commands:
+    if not proposal.work.brief_commands:
         yield from commands_lines(proposal.work.commands)

@@ -15,7 +15,7 @@ from backends.model.cluster import Cluster
 from backends.model.commands.node_commands import standby
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report
-from backends.model.plan import ActionKind, Command, Verdict
+from backends.model.plan import ActionKind, Verdict
 from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.operations.checks.feasibility import Judgement, find_moves, judge_actions
@@ -36,8 +36,6 @@ from backends.operations.planning.proposal import (
 )
 from backends.operations.states import require_vm
 
-_MOST_MAIN_COMMANDS = 3
-
 
 async def complete(draft: Proposal[P]) -> Proposal[P]:
     """Add checks, safeguards, risks and exact commands to a draft. Raises what `Backend.simulate`
@@ -48,7 +46,6 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         draft = await _check_logins(draft)
     if draft.refusal is not None:
         return add_refused_rows(draft)
-    main_commands = _choose_main_commands(draft)  # Now, before its edits become patches.
 
     # All three wait for the cluster, so they run at the same time.
     reading = asyncio.create_task(_read_facts(draft))
@@ -76,21 +73,9 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         proposal.briefing,
         warnings=tuple(dict.fromkeys((*proposal.briefing.warnings, *audit.warnings))),
         improvements=audit.improvements,
-        main_commands=main_commands,
     )
     words = draft.stakes.words or _list_words(cluster, proposal)
     return replace(proposal, briefing=briefing, stakes=replace(proposal.stakes, words=words))
-
-
-def _choose_main_commands(draft: AnyProposal) -> tuple[Command, ...]:
-    """Return the commands that are shown without the details: those that the draft names, or all if
-    they are few."""
-    commands = draft.briefing.main_commands
-    if not commands and len(draft.work.commands) <= _MOST_MAIN_COMMANDS:
-        commands = draft.work.commands
-    if draft.context.backend.writer is None:
-        return commands  # Read-only: the operator cannot type a patch, but can type its edits.
-    return tuple(command for command in commands if command.edit is None)
 
 
 def _with_facts(draft: Proposal[P], facts: Judgement) -> Proposal[P]:
@@ -154,7 +139,6 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
             return replace(
                 draft,
                 work=replace(draft.work, commands=()),
-                briefing=replace(draft.briefing, main_commands=()),
                 refusal=refusal,
             )
     warnings = (

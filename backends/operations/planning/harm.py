@@ -88,7 +88,7 @@ def refuse(draft: Proposal[P], refusal: str) -> Proposal[P]:
     return replace(
         draft,
         work=replace(draft.work, commands=()),
-        briefing=replace(draft.briefing, main_commands=(), forecast=(), risks=()),
+        briefing=replace(draft.briefing, forecast=(), risks=()),
         refusal=refusal,
     )
 

@@ -109,6 +109,13 @@ class Work(Struct, frozen=True, kw_only=True):
     facts: Judgement = _NO_FACTS
     """What the nodes said about the moves and starts. `complete` reads them."""
 
+    @property
+    def brief_commands(self) -> tuple[Command, ...]:
+        """The commands that a plan shows without its details: all or none. Somebody may type what
+        they see, and a part of an abort or a move would reboot the guest."""
+        is_brief = len(self.commands) <= 3 and not any(each.xml for each in self.commands)
+        return self.commands if is_brief else ()
+
 
 class Migrations(Struct, frozen=True, kw_only=True):
     """An operation's live migrations. A draft may set the first three fields, and `complete` sets
@@ -181,8 +188,6 @@ class Briefing(Struct, frozen=True, kw_only=True):
     """What the audit expects to be better afterwards."""
     not_checked: tuple[str, ...] = ()
     """The checks that could not be made."""
-    main_commands: tuple[Command, ...] = ()
-    """The few commands that are shown without the details."""
     steps: tuple[str, ...] = ()
     """What is done, in order. Shown only with the details."""
     risks: tuple[str, ...] = ()

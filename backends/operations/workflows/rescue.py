@@ -155,7 +155,6 @@ def _make_briefing(
 ) -> Briefing:
     """Return what the operator reads before confirming the abort, temporary maintenance mode or
     recovery: the commands, and the effects on this and other guests."""
-    on_source = tuple(command for command in plan.commands if command.node)
     stops = (
         Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
         for other in plan.stopped
@@ -166,7 +165,6 @@ def _make_briefing(
         for other in endangered_vms
     )
     return Briefing(
-        main_commands=on_source or plan.commands[:1],
         effects=(meaning, *stops),
         warnings=warnings,
         steps=tuple(command.purpose for command in plan.commands),

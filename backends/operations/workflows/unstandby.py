@@ -72,7 +72,7 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
             version=cluster.version,
         ),
         traits=Traits(has_checklist=True),
-        briefing=Briefing(main_commands=(command,), effects=tuple(effects)),
+        briefing=Briefing(effects=tuple(effects)),
         refusal=why_unpredictable(cluster, actions),
     )
     return await complete(draft)

@@ -102,7 +102,9 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             await operator.copying("web2")
             await operator.sees(r"web2 → bravo +(\d+%|⚠)")
             await operator.press("a")
-            await operator.confirm("domjobabort web2", "The guest keeps running on alpha")
+            await operator.confirm(
+                "Abort the migration of web2", "The guest keeps running on alpha"
+            )
             await operator.sees("web2 is on alpha; its guest was not restarted")
 
         await operator.select("web1")
@@ -164,13 +166,13 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         await operator.select("charlie")
         await operator.press("e")
         with hurried(lab):
-            await operator.confirm("3 VMs on charlie", "crm_standby --node charlie --update on")
+            await operator.confirm("3 VMs on charlie", "3 VMs move live")
             await operator.sees("charlie is in standby and empty")
         assert "charlie" not in lab.cluster.placement().values()
 
         await operator.select("charlie")
         await operator.press("b")
-        await operator.confirm("crm_standby --node charlie --delete")
+        await operator.confirm("End the standby of charlie", "Pacemaker will start")
         await operator.sees("b Move VMs back")
         await operator.press("b")
         with hurried(lab):

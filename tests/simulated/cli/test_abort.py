@@ -111,7 +111,9 @@ def test_abort_asks_with_its_steps_before_it_sends_anything(vmferry: Vmferry) ->
     backend = copying()
     ended = vmferry("abort", "web1", on=backend)
     assert ended.code == 4
-    assert "virsh -c qemu:///system domjobabort web1 (on alpha)" in ended.err
+    assert "$ " not in ended.err, "the abort alone would reboot the guest"
+    verbose = vmferry("abort", "web1", "--verbose", on=backend)
+    assert "virsh -c qemu:///system domjobabort web1 (on alpha)" in verbose.err
     assert "no terminal to confirm on" in ended.err
     assert written(backend) == []
 

@@ -43,9 +43,7 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees(
-            f"virsh -c qemu:///system domjobabort {vm_of(operator, 'web1').domain}"
-        )
+        await operator.until_sees("The guest keeps running on")
         await open_details(operator)
         await operator.until_sees("in one write: put web1 into maintenance mode")
         assert not writes(operator)
@@ -67,7 +65,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees("virsh -c qemu:///system domjobabort")
+        await operator.until_sees("The guest keeps running on")
         await confirm(operator)
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert operator.app.screen is operator.main
@@ -90,7 +88,7 @@ async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees("virsh -c qemu:///system domjobabort")
+        await operator.until_sees("The guest keeps running on")
         await confirm(operator)
         await operator.drag("db-replica", "bravo")
         await operator.until_sees("d Details")
@@ -318,6 +316,8 @@ async def test_read_only_says_why_nothing_is_offered(journal: Journal, action: s
         operator.board.select("web1")
         operator.main.action_start(action)
         await operator.until_sees("read-only: vmferry was started with")
+        above_all_commands = operator.screen_text().partition("Commands to be run")[0]
+        assert "$ " not in above_all_commands, "the abort alone would reboot the guest"
         await operator.press("enter")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)

@@ -59,7 +59,7 @@ async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
         operator.app.query_one(Board).select("web2")
         await operator.press(*keys_of_view(tab.NAME))
         await operator.press("a")
-        await operator.until_sees("virsh -c qemu:///system domjobabort web1")
+        await operator.until_sees("The guest keeps running on")
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert boots(operator) == before

@@ -228,7 +228,7 @@ async def test_read_only_shows_the_plan_and_offers_nothing(journal: Journal) -> 
         await operator.drag("web1", "bravo")
         await operator.until_sees("d Details")
         assert operator.sees("read-only: vmferry was started with")
-        assert operator.sees("crm_resource --move --resource web1 --node bravo")
+        assert operator.sees("Commands to be run") and not operator.sees("yourself")
         assert not operator.app.screen.query_one("#confirm").display
         await operator.press("enter")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")

@@ -268,7 +268,7 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
         changes = [each for each in outline(writes(operator)) if "--refresh" not in each]
         assert f"crm_standby --node {home} --update on" in changes
         await operator.press("b")
-        await operator.until_sees(f"crm_standby --node {home} --delete")
+        await operator.until_sees("d Details")
         await confirm(operator)
         await operator.until_sees("b Move VMs back", step_s=STRIDE_S)
         await operator.press("b")
@@ -382,18 +382,18 @@ async def test_clearing_shows_what_would_move_then(
         await operator.until_sees("migrate web1 from bravo to alpha")
 
 
-async def test_the_word_is_taken_wherever_the_focus_is_and_the_commands_are_those_of_the_answer(
+async def test_the_word_is_taken_wherever_the_focus_is_and_the_plan_is_that_of_the_answer(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(120, 60)) as operator:
         operator.board.select(None, vm_of(operator, "legacy-erp").node)
         await operator.press("e")
         await operator.until_sees("Move the others")
-        assert not operator.sees("crm_standby --node")
+        assert operator.sees("is not put into standby")
         await operator.type("REBOOT")
         await operator.until_sees("Evacuate and stop guests")
         await operator.until_sees("legacy-erp has")
-        await operator.until_sees("crm_standby --node")
+        assert not operator.sees("is not put into standby")
         assert not writes(operator)
 
 

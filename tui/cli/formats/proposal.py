@@ -125,7 +125,7 @@ def _list_commands(proposal: AnyProposal, *, details: bool) -> Iterator[str]:
     """Yield the commands without any XML."""
     is_of_many = proposal.table.overview is not None
     if is_of_many or not details:
-        yield from (_format(each) for each in proposal.briefing.main_commands if not each.xml)
+        yield from map(_format, proposal.work.brief_commands)
         if is_of_many and proposal.work.commands:
             yield "--verbose lists every VM, step and command"
         return

@@ -207,7 +207,6 @@ def _draft(
         briefing=Briefing(
             effects=tuple(_list_effects(cluster, plan, way, is_whole=is_whole)),
             warnings=tuple(_list_warnings(cluster, plan, way, work)),
-            main_commands=(node_commands.standby(node, on=True),) if is_whole else (),
             steps=tuple(command.purpose for command in sent),
             risks=tuple(_describe_load(load) for load in plan.loads(way) if load.fits is False),
         ),

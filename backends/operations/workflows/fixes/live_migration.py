@@ -233,7 +233,6 @@ async def _draft_from_plan(context: Context, plan: Fit, title: str, label: str) 
             version=cluster.version,
         ),
         briefing=Briefing(
-            main_commands=intent.edits,
             effects=(*describe_actions(cluster, actions), *_describe_plan(plan)),
         ),
         refusal=refusal,

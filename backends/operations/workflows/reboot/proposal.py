@@ -324,11 +324,7 @@ async def _complete_turns(draft: RebootProposal) -> RebootProposal:
     it, since the evacuations wait for that."""
     if draft.work.actions:
         draft = replace(draft, context=await with_report(draft.context, awaits_jobs=True))
-    # However few the commands are, the plan has already named those that run on each node.
-    proposal = await complete(draft)
-    return replace(
-        proposal, briefing=replace(proposal.briefing, main_commands=draft.briefing.main_commands)
-    )
+    return await complete(draft)
 
 
 def _draft_turns(
@@ -384,7 +380,6 @@ def _make_briefing(cluster: Cluster, plan: RollingRebootPlan) -> Briefing:
         if unaided := all_of(turn.way_back.unaided):
             steps.append(f"{turn.node}: Pacemaker moves {unaided} back when the standby ends")
     return Briefing(
-        main_commands=tuple(each for each in plan.commands if each in plan.reboot.starts),
         effects=tuple(_describe_turns(plan)),
         warnings=tuple(warnings),
         steps=tuple(steps),
