@@ -41,7 +41,7 @@ from tui.messages import (
     ConnectFailed,
     HistoryRequested,
 )
-from tui.palette import ClusterCommands
+from tui.palette import ClusterCommands, Palette
 from tui.screens.connecting import ConnectScreen
 from tui.screens.history import HistoryNavigator
 from tui.screens.keys import list_view_bindings
@@ -262,14 +262,8 @@ class VmferryApp(App[None]):
 
     @work(group="commands", exclusive=True, exit_on_error=False)
     async def _watch_commands(self) -> None:
-        async for commands in self.backend.commands.changes():
-            self.post_message(CommandsChanged(commands))
-
-    @property
-    def _connecting(self) -> bool:
-        """Whether the connect screen is still shown. An app that is closing has no screen
-        at all."""
-        return self.is_running and self.screen is self._connect
+        async for _ in self.backend.commands.changes():
+            self.post_message(CommandsChanged())
 
     @on(Connected)
     def _connected(self) -> None:
@@ -324,10 +318,8 @@ class VmferryApp(App[None]):
         self._show_progress(event.cluster)
 
     @on(CommandsChanged)
-    def _commands_changed(self, event: CommandsChanged) -> None:
+    def _commands_changed(self) -> None:
         self._main.show_commands()
-        if self._connecting:
-            self._connect.show_commands(event.commands)
 
     def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
         report_worker_error(self, event)
@@ -347,6 +339,10 @@ class VmferryApp(App[None]):
     def action_incident(self, towards: int) -> None:
         events = self._main.controller.session_events
         self._navigator.go_to_incident((*events.recorded, *events.log.events), towards)
+
+    def action_command_palette(self) -> None:
+        if not CommandPalette.is_open(self):
+            self.push_screen(Palette(id="--command-palette"))
 
     def action_help(self) -> None:
         if isinstance(self.screen, MainScreen):

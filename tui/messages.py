@@ -8,7 +8,6 @@ from textual.message import Message
 
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.plan import SentCommand
 from widgets.base.selection import Selection
 
 
@@ -62,11 +61,8 @@ class HistoryRequested(Message):
     """What is to be selected there."""
 
 
-@dataclass
 class CommandsChanged(Message):
-    """The list of commands that were sent."""
-
-    commands: tuple[SentCommand, ...]
+    """The list of commands that were sent has changed."""
 
     def can_replace(self, message: Message) -> bool:
         return isinstance(message, CommandsChanged)

@@ -8,7 +8,8 @@ from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple, Protocol, runtime_checkable
 
-from textual.command import DiscoveryHit, Hit, Hits, Provider
+from textual.await_complete import AwaitComplete
+from textual.command import CommandPalette, DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
 from backends.model.cluster import Cluster
@@ -322,3 +323,12 @@ def _group_by_label(
     skipped = groups.get(None, set())
     possible = {label: frozenset(names | skipped) for label, names in groups.items() if label}
     return possible or {spec.label: frozenset(labels)}
+
+
+class Palette(CommandPalette):
+    """Textual's own closes once for each click beside it, and so would close the board too."""
+
+    def dismiss(self, result: None = None) -> AwaitComplete:
+        if self not in self.app.screen_stack:
+            return AwaitComplete.nothing()
+        return super().dismiss(result)

@@ -17,10 +17,8 @@ from textual.widgets import Static
 
 from backends.model.errors import VmferryError
 from backends.model.keys import own_key
-from backends.model.plan import SentCommand
 from tui.dialogs.notice import error_content
 from widgets.bars.keys import Key, KeyBar
-from widgets.base.content import MUTED
 from widgets.base.text import escape_control
 
 _WHILE_TRYING = {"q": "Quit"}
@@ -62,15 +60,6 @@ class ConnectScreen(Screen[None]):
             yield Static(id="tried")
             yield Static(id="doing")
         yield KeyBar()
-
-    def show_commands(self, commands: tuple[SentCommand, ...]) -> None:
-        """Show the last command that was sent."""
-        if commands and self.error is None:
-            last = commands[-1]
-            text = Content.assemble(
-                (f"{escape_control(last.node)}: {escape_control(last.command)}", MUTED)
-            )
-            self.query_one("#doing", Static).update(text)
 
     def watch_error(self, error: VmferryError | None) -> None:
         self.set_class(error is not None, "-failed")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from textual.events import Click
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.guest import read_addresses
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
+from tui.screens.main import MainScreen
 
 
 async def look_for(operator: Operator, text: str) -> None:
@@ -153,3 +155,15 @@ async def test_a_running_cluster_is_not_offered_a_start(backend, journal):
         await look_for(operator, "the cluster")
         await operator.until_sees("Shut down the cluster")
         assert not operator.sees("Start the cluster")
+
+
+async def test_two_clicks_beside_it_close_only_the_palette(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        app = operator.pilot.app
+        await look_for(operator, "web")
+        palette = app.screen
+        x, y = app.size.width - 1, app.size.height - 1
+        for _ in range(2):  # On a slow line, both arrive before the first has acted.
+            palette.post_message(Click(palette, x, y, 0, 0, 1, False, False, False, x, y))
+        await operator.pilot.pause()
+        assert app.is_running and [type(each) for each in app.screen_stack] == [MainScreen]
