@@ -540,4 +540,9 @@ class Trial:
         self.set_by_hand |= after - before
         self.set_by_vmferry -= after - before
         self._removed_by_hand |= before - after
+        if (
+            self.main is not None
+        ):  # This would also have overwritten a preference that is displaced.
+            edited = {get_id(each) for each in before ^ after if " id=cli-prefer-" in each}
+            self._removed_by_hand |= {each for each in self._before if get_id(each) in edited}
         self._note_holds(after - before)
