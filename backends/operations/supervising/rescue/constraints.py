@@ -43,11 +43,20 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
+    if intent.kind == RescueMode.GUARD and _is_evacuated(cluster, vm):
+        return []  # Its own preference would take it back. The evacuation restores that.
     edits = _list_clearing_of(cluster, intent, vm, intent.target)
     if intent.kind == RescueMode.ABORT:
         for leader, target in _list_leaders(cluster, vm.id):
             edits = [*edits, *_list_clearing_of(cluster, intent, leader, target)]
     return edits
+
+
+def _is_evacuated(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM has reached the target of an evacuation that has displaced its
+    preference, and is on no other node."""
+    moves = (each for each in cluster.records if each.resource == vm.id and each.evacuates)
+    return any(each.displaced and vm.nodes == (each.prefers,) for each in moves)
 
 
 def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:

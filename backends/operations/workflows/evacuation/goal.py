@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.constraints import find_ban
+from backends.analysis.constraints import find_ban, find_preference
 from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.placement import Demand, Placement, group_vms, place
@@ -16,6 +16,7 @@ from backends.model.findings import Report
 from backends.model.overview import PlanEdits
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.operations.checks.turns import find_tied
 from backends.operations.states import require_vm
 from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.move.planner import (
@@ -89,6 +90,17 @@ class EmptyNode(Goal):
         nodes = {**placement.targets, **misfits}
         movable = (vm.id for each in demands if each.nodes for vm in each.vms)
         return {vm: node for vm in movable if (node := nodes.get(vm))}
+
+    async def reject_each(self, targets: Targets) -> Mapping[str, str]:
+        """Return the VMs that the preference of a companion keeps on the node. The queue moves
+        companions one by one, so these have to come along, or leave with the standby."""
+        cluster = self._cluster
+        if not any(find_preference(cluster, vm) for vm in list_vms_on(cluster, self._node)):
+            return {}
+        tied = await find_tied(self._planner.backend, [*targets])
+        verdicts = await self._planner.preview({vm: targets[vm] for vm in targets if vm in tied})
+        refused = (each for each in verdicts.values() if each.kind is VerdictKind.REFUSED)
+        return {each.vms[0]: "; ".join(each.reasons) for each in refused}
 
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
         """Return an objection if the moves would bring a VM, such as a colocated one, to a node

@@ -101,6 +101,17 @@ async def test_a_preference_for_the_target_stays(backend, journal):
     assert list_constraints(backend) == {home("web1", "bravo")}
 
 
+@pytest.mark.parametrize("with_home", [(0,), (1,), (0, 1)], ids=["leader", "follower", "both"])
+async def test_colocated_vms_with_a_home_are_evacuated(backend, journal, with_home):
+    pair = sorted(running_on(backend, "alpha"))[:2]
+    backend.world.guest(pair[1]).colocated_with = pair[0]
+    homes, before = {home(pair[each]) for each in with_home}, boots(backend)
+    await add(backend, *homes)
+    await evacuate(backend, "alpha", VM_BY_VM, journal, ignore)
+    assert (running_on(backend, "alpha"), boots(backend)) == (set(), before)
+    assert (list_constraints(backend), backend.cluster.records) == (homes, ())
+
+
 async def test_an_evacuation_lifts_no_ban_for_room(backend, journal, site):
     for host in backend.world.state.hosts.values():
         if host.name not in ("alpha", BAN.node):
