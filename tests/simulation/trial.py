@@ -133,6 +133,8 @@ class Trial:
         """When the operation's goal last held."""
         self._has_passed_milestone = self.operation.milestone is None
         self._removed_by_hand: set[str] = set()
+        self._given_up: set[str] = set()
+        """The site's constraints that a colleague has removed or overwritten."""
         self._beside: set[Process] = set()
         self.held_on_purpose: set[str] = set()
         self._downtime = Downtime(self.witness)
@@ -220,7 +222,7 @@ class Trial:
 
     def _leftovers(self) -> set[str]:
         changed = self.witness.settings() ^ self._before
-        changed -= self.set_by_hand | self._removed_by_hand
+        changed -= self.set_by_hand | self._removed_by_hand | self._given_up
         displaced = f"cli-prefer-{self.operation.displaces}"
         changed -= {each for each in self._before if get_id(each) == displaced}
         return {each for each in changed if not self.is_purpose(each)}
@@ -465,7 +467,7 @@ class Trial:
             if process in self._beside:  # It is meant to move or clear the VM that it names.
                 for each in self._before & before - after:
                     if " id=cli-" in each and find_owners(self.state, [each]) <= {*process.words}:
-                        self._removed_by_hand.add(each)
+                        self._given_up.add(each)
             moved = set(filter(self._is_colleagues_maintenance, after - before))
             self.set_by_hand |= moved
             self.set_by_vmferry |= after - before - moved
@@ -544,5 +546,5 @@ class Trial:
             self.main is not None
         ):  # This would also have overwritten a preference that is displaced.
             edited = {get_id(each) for each in before ^ after if " id=cli-prefer-" in each}
-            self._removed_by_hand |= {each for each in self._before if get_id(each) in edited}
+            self._given_up |= {each for each in self._before if get_id(each) in edited}
         self._note_holds(after - before)
