@@ -341,7 +341,7 @@ class VmferryApp(App[None]):
         self._navigator.go_to_incident((*events.recorded, *events.log.events), towards)
 
     def action_command_palette(self) -> None:
-        if not CommandPalette.is_open(self):
+        if not isinstance(self.screen, Palette):
             self.push_screen(Palette(id="--command-palette"))
 
     def action_help(self) -> None:
