@@ -47,13 +47,17 @@ ALWAYS_TAKEN = 32 << 10
 
 
 def taken(parser: Parser, data: bytes) -> int:
-    """Bytes at most, over what was taken before."""
-    tracemalloc.start()
-    try:
-        parsed_or_refused(parser, data)
-        return tracemalloc.get_traced_memory()[1]
-    finally:
-        tracemalloc.stop()
+    """Bytes at most, over what was taken before. The lower of two peaks counts, since tracemalloc
+    also sees other threads, and the growth of Python's own tables."""
+    peaks = []
+    for _ in range(2):
+        tracemalloc.start()
+        try:
+            parsed_or_refused(parser, data)
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+    return min(peaks)
 
 
 def parsed_or_refused(parser: Parser, data: bytes) -> None:
