@@ -227,7 +227,8 @@ def clearing_all(vm: VM) -> tuple[Command, ...]:
 
 
 def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
-    """Name the constraints that a move of the VM to `target` removes."""
+    """Name the constraints that a move of the VM to `target` removes, and then the deliberate bans
+    that it spares."""
     for each in removed_by_move(cluster, vm, target):
         home = each.node or "the nodes of its rule"
         if each.kind is ConstraintKind.BAN:
@@ -241,6 +242,9 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
                 f"{each.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
                 f"prefers {home}. With --keep, it points to {target} instead"
             )
+    for node, ban in deliberate_bans(vm).items():
+        if node != target:
+            yield f"{ban.id} remains: it keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"
 
 
 def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:

@@ -93,7 +93,8 @@ def test_a_move_elsewhere_leaves_it_and_names_the_preference() -> None:
     assert commands[-1] == "crm_resource --clear --resource web1 --node bravo"
     assert "cli-prefer-web1 seems to be intentional" in warnings[0]
     assert "--keep" in warnings[0] and "no longer prefers alpha" in warnings[0]
-    assert not any("cli-ban" in text for text in (*steps, *warnings))
+    assert warnings[1].startswith("cli-ban-web1-on-charlie remains")
+    assert not any("cli-ban" in step for step in steps)
 
 
 def test_a_ban_that_a_move_drops_is_named_in_its_first_step() -> None:

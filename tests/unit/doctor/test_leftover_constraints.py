@@ -59,8 +59,9 @@ def test_a_preference_that_is_meant_is_lost_with_the_next_move_and_gets_a_name_o
     assert (lost.state, lost.vm) == (State.WARNING, "web1") and "cli-prefer-web1" in lost.seen
     assert "no longer prefers alpha" in lost.why
     assert stays.state is State.NOT_USED and "cli-ban-web1-on-bravo" in stays.seen
-    [said] = describe(context.cluster, kept, "charlie")
-    assert "cli-prefer-web1" in said and "is removed" in said, "the plan says the same"
+    said = list(describe(context.cluster, kept, "charlie"))
+    assert "cli-prefer-web1" in said[0] and "is removed" in said[0], "the plan says the same"
+    assert said[1].startswith("cli-ban-web1-on-bravo remains")
 
 
 def test_its_fix_makes_the_new_one_first_and_below_what_a_move_sets() -> None:
