@@ -155,7 +155,7 @@ def list_constraint_ids(cluster: Cluster) -> frozenset[str]:
 
 def plan_clearing(cluster: Cluster, vm: VM, target: str, *, is_evacuated: bool = False) -> Command:
     """Return the edit with which a move will end. It restores the VM's own preference, unless that
-    stands in its way. None does if the VM's node goes into standby."""
+    stands in its way. An evacuation always restores it, since the standby keeps the VM away."""
     own = find_preference(cluster, vm)
     removed = () if is_evacuated else removed_by_move(cluster, vm, target)
     if own is None or own.node is None or own in removed:
