@@ -121,6 +121,8 @@ def _may_find_other_data(report: Report, vm: str) -> bool:
 
 
 def _is_news(finding: Finding) -> bool:
+    if finding.code is Code.PORTS_NOT_TRIED:
+        return False  # It would be in every plan that is made during a migration.
     return not finding.in_plan and not _of_the_cluster(finding)
 
 

@@ -75,6 +75,8 @@ class Code(StrEnum):
     NO_TLS = "no-tls"
     NAME = "name"
     UNREACHABLE = "unreachable"
+    PORTS_NOT_TRIED = "migration-ports"
+    """A probe of the ports could disturb a running migration."""
     NOT_ALLOWED = "not-allowed"
     NOT_PREPARED = "not-prepared"
     """It may not migrate, and could not either."""

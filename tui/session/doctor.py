@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable
 
 from backends.analysis.states import silent_nodes
 from backends.backend import Backend
-from backends.model.cluster import CibVersion, Cluster
+from backends.model.cluster import LOST, CibVersion, Cluster
 from backends.model.errors import VmferryError
-from backends.model.findings import Finding, Report
+from backends.model.findings import Code, Finding, Report
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.operations.planning.completion import advise
@@ -55,7 +55,7 @@ class DoctorService:
         """The configuration that was examined."""
         self._again = False
         self._silent: frozenset[str] = frozenset()
-        """The nodes that were silent during an examination, and have not answered since."""
+        """The nodes that were silent or still joining during an examination, and are not back."""
         self._returned: frozenset[str] = frozenset()
         """Those that have answered again since the last examination began."""
         self._next_after_return = 0.0
@@ -109,7 +109,7 @@ class DoctorService:
     async def _examine(self) -> None:
         version = (await self._runner.backend.settled()).version
         self._silent, self._returned = (
-            self._silent | silent_nodes(self._runner.backend.cluster),
+            self._silent | _list_absent(self._runner.backend.cluster),
             frozenset(),
         )
         examine = await asyncio.to_thread(_load)
@@ -125,7 +125,7 @@ class DoctorService:
         self._on_examined()
 
     def _take(self, report: Report, version: CibVersion | None) -> None:
-        known = self.examination
+        known, report = self.examination, _keep_blocked_ports(self.report, report)
         self.report, self._version = report, version
         new, gone = new_and_gone(known.report, report)
         self.set_examination(
@@ -142,8 +142,8 @@ class DoctorService:
     def _follow_nodes(self, cluster: Cluster) -> None:
         """What was found about a silent node is out of date as soon as it answers again."""
         if self.examination.running_since is not None:
-            self._silent |= silent_nodes(cluster)
-        if self._silent and (back := self._silent - silent_nodes(cluster)):
+            self._silent |= _list_absent(cluster)
+        if self._silent and (back := self._silent - _list_absent(cluster)):
             self._silent, self._returned = self._silent - back, self._returned | back
             if self.report is not None:
                 self.report = _without(self.report, back)
@@ -164,6 +164,21 @@ class DoctorService:
             return
         if (known.admin_epoch, known.epoch) != (now.admin_epoch, now.epoch):
             self.set_examination(replace(self.examination, stale_since=cluster.taken_at))
+
+
+def _list_absent(cluster: Cluster) -> frozenset[str]:
+    """Return the nodes that cannot be examined fully. The doctor skips a node that is still
+    joining the cluster, although its libvirt already answers."""
+    return silent_nodes(cluster) | {node.name for node in cluster.nodes if node.state in LOST}
+
+
+def _keep_blocked_ports(before: Report | None, report: Report) -> Report:
+    """Add the blocked migration ports of the earlier report, if this one could not try them."""
+    untried = {(f.check, f.node) for f in report.findings if f.code is Code.PORTS_NOT_TRIED}
+    if before is None or not untried:
+        return report
+    blocked = (f for f in before.findings if f.hinders and (f.check, f.node) in untried)
+    return replace(report, findings=(*blocked, *report.findings))
 
 
 def _without(report: Report, nodes: frozenset[str]) -> Report:

@@ -9,8 +9,10 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.errors import Unreachable
+from backends.model.findings import ProbeResult
+from backends.model.replace import replace
 from support.app_operator import at_the_app
-from support.app_scene import at_the_doctor, tell
+from support.app_scene import at_the_doctor, colleague_moves, tell, until_copying
 from tui.session.audit import AuditService
 
 
@@ -171,3 +173,54 @@ async def test_a_libvirt_that_comes_and_goes_is_not_examined_each_time(
         await operator.until_sees("examined")
         assert any("will be examined again" in each.seen for each in doctor.report.findings)
         assert backend.begun == 3
+
+
+async def until_examined(operator):
+    doctor = operator.controller.doctor
+    await operator.until(
+        lambda: doctor.report and doctor.examination.running_since is None, "examined", step_s=0
+    )
+
+
+async def test_a_node_that_returns_is_examined_once_it_has_joined(backend, journal):
+    backend.world.kill("charlie")
+    backend.world.advance(60)
+    async with at_the_app(backend, journal) as operator:
+        doctor = operator.controller.doctor
+        await until_examined(operator)
+        backend.world.boot("charlie")
+        await operator.until(
+            lambda: backend.cluster.node("charlie").state == "pending", "joining", step_s=0.1
+        )
+        await asyncio.sleep(10)  # The cluster stands still meanwhile.
+        await until_examined(operator)
+        assert doctor.report.unchecked.findings
+        await operator.until(lambda: not doctor.report.unchecked.findings, "examined again")
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+async def test_a_plan_during_a_migration_warns_only_of_ports_known_to_be_blocked(
+    backend, journal, monkeypatch, is_blocked
+):
+    examine = backend.examine
+
+    async def behind_a_firewall(probes):
+        answers = dict(await examine(probes))
+        for node, facts in answers.items():
+            ports = [name for name in facts.outputs if name.startswith("migration port ")]
+            blocked = dict.fromkeys(ports, ProbeResult(1, "", "No route to host"))
+            answers[node] = replace(facts, outputs={**facts.outputs, **blocked})
+        return answers
+
+    if is_blocked:
+        monkeypatch.setattr(backend, "examine", behind_a_firewall)
+    async with at_the_app(backend, journal) as operator:
+        await until_examined(operator)
+        colleague_moves(operator, "web2", "charlie")
+        await until_copying(operator, "web2")
+        operator.controller.doctor.examine()
+        await until_examined(operator)
+        await operator.pick_up("web1")
+        await operator.press("right", "enter")
+        await operator.until_sees("Cancel", step_s=0)
+        assert operator.sees("migration ports") == is_blocked

@@ -374,6 +374,7 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
             doubt=Doubt.CANNOT_JUDGE,
             node=source,
             impact=MIGRATION_UNKNOWN,
+            code=Code.PORTS_NOT_TRIED,
         )
         return
     reached: list[str] = []
