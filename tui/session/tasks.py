@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from backends.analysis.health.problems import Assessment
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
@@ -69,7 +69,7 @@ class TaskList:
         reboot = self._reboot.action if state is not None else None
         power = assessment.health.power
         tasks = self._list_actions(
-            cluster, queue, checklists, reboot, self._power.action if power else None
+            cluster, queue, vms, checklists, reboot, self._power.action if power else None
         )
         heading = list(self._describe_reboot(cluster, state, queue))
         if power is not None:
@@ -93,6 +93,7 @@ class TaskList:
         self,
         cluster: Cluster,
         queue: QueueState | None,
+        vms: Sequence[Item],
         checklists: Mapping[RunningAction, Checklist],
         reboot: RunningAction | None,
         power: RunningAction | None,
@@ -102,7 +103,7 @@ class TaskList:
             queue = None  # The line of its migration says it all.
         moving = {migration.vm for migration in cluster.migrations}
         listed = moving.union(item.vm for item in queue.items) if queue else moving
-        queue_line = _queue(queue, sorted(moving)) if queue and reboot is None else None
+        queue_line = _queue(queue, vms, sorted(moving)) if queue and reboot is None else None
         tasks = []
         for action in self._runner.under_way:
             has_line = action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
@@ -200,8 +201,12 @@ def _list_queue_keys(queue: QueueState) -> tuple[tuple[str, str], ...]:
     return ("t", "Edit"), ("Z", "Resume" if queue.paused else "Pause")
 
 
-def _queue(queue: QueueState, migrating: list[str]) -> Task:
-    facts = [(f"{len(queue.having(ItemState.DONE))} of {len(queue.items)} done", Tone.TEXT)]
+def _queue(queue: QueueState, vms: Sequence[Item], migrating: list[str]) -> Task:
+    """Return the line above `vms`. Those that move along with a queued VM are counted, too."""
+    queued = {item.vm for item in queue.items}
+    along = [vm for vm in vms if vm.name not in queued]
+    done = len(queue.having(ItemState.DONE)) + sum(vm.status is Status.DONE for vm in along)
+    facts = [(f"{done} of {len(queue.items) + len(along)} done", Tone.TEXT)]
     running, waiting = queue.having(ItemState.RUNNING), queue.having(ItemState.QUEUED)
     if queue.stopped is not None or queue.paused:
         facts.append((queue.stopped or "paused", Tone.WARN))
@@ -236,8 +241,8 @@ def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecas
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
         rest_s, is_of_pass = time_left_s(migration, forecast)
         if rest_s is not None:
-            which = f"pass {migration.iteration or 1}: " if is_of_pass else ""
-            facts.append((f"{which}{duration_text(rest_s)} left", Tone.TEXT))
+            more_than = ">" if is_of_pass else ""  # Further passes may follow.
+            facts.append((f"{more_than}{duration_text(rest_s)} left", Tone.TEXT))
     if migration.throttle_percent:
         facts.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
     if vm.maintenance:
@@ -247,7 +252,7 @@ def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecas
 
 
 def memory_chart(samples: Samples, width: int) -> Task:
-    """A line below the selected migration."""
+    """A line below the selected migration, if that has stalled."""
     chart = (sparkline(samples.columns(width), width), Tone.BUSY)
     return Task(
         ("  memory left", Tone.MUTED),

@@ -25,7 +25,7 @@ from backends.analysis.health.text import casualties_text, headline, moment_of, 
 from backends.analysis.states import SILENT, presence
 from backends.audit.text import summary, why_no_failover
 from backends.model.audit import Audit
-from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
+from backends.model.cluster import LOST, Cluster, NodeState, Phase, StaleSource, VMState
 from backends.model.keys import own_key
 from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
@@ -35,6 +35,7 @@ from widgets.base.marks import NODE_MARKS, VM_MARKS, problem_mark
 from widgets.base.text import cut, escape_control
 
 MIGRATING = VM_MARKS[VMState.MIGRATING]
+_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 _SHORTEST = 16
 """Cells that the worst problem has in any case."""
 _MOST_STALE = 3
@@ -172,8 +173,8 @@ class StatusLine(Widget):
         already_said = self.health.worst.text if self.health.worst else ""
         if cluster.maintenance and already_said != IN_MAINTENANCE:
             yield Content.styled("‖ maintenance", "$warning")
-        if cluster.migrations:
-            yield styled(f"{MIGRATING.glyph} {len(cluster.migrations)} migrating", MIGRATING.tone)
+        if begun := sum(each.phase not in _NOT_BEGUN for each in cluster.migrations):
+            yield styled(f"{MIGRATING.glyph} {begun} migrating", MIGRATING.tone)
         yield from _in_standby(cluster)
         if cluster.fencing_enabled is False and already_said != NO_FENCING:
             yield Content.styled(f"⚠ {NO_FENCING}", "$warning")
@@ -209,7 +210,8 @@ class StatusLine(Widget):
     def _may_fail(self, audit: Audit, longest: int) -> Content:
         """Whether the cluster can lose any node, or which one it cannot, and why."""
         reason = why_no_failover(audit, self._clock())
-        text = f"no failover: {reason}" if reason else summary(audit, self._clock())
+        well = audit.is_survived and not audit.has_reservations
+        text = f"cannot lose a node: {reason}" if reason else summary(audit, self._clock())
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
@@ -217,11 +219,11 @@ class StatusLine(Widget):
             text = f"failover at risk: {text.partition(', but ')[2]}"
         if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
-            text = text if len(text) <= longest else "failover"
+            if len(text) > longest:
+                text = "failover" if well else "at risk"
         elif len(text) > longest:
             text = text.partition(" (")[0]
         text = cut(escape_control(text), longest)
-        well = audit.is_survived and not audit.has_reservations
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
         return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")

@@ -65,9 +65,11 @@ class Details(VerticalScroll, can_focus=False):
         super().__init__()
         self._loads = Samples()
         self._copies: dict[str, Samples] = {}
+        self._stalled: set[str] = set()
 
     def follow(self, cluster: Cluster) -> None:
         """Note how much memory each migration has left, also while it is not selected."""
+        self._stalled = {each.vm for each in cluster.migrations if each.stalled}
         self._copies = {
             each.vm: self._copies.get(each.vm, Samples()).after(
                 each.vm, 100 * each.remaining_bytes / each.total_bytes, cluster.taken_at
@@ -77,8 +79,8 @@ class Details(VerticalScroll, can_focus=False):
         }
 
     def memory_left(self, vm: str | None) -> Samples | None:
-        """What the migration of this VM had left over time."""
-        return self._copies.get(vm or "")
+        """What the migration of this VM had left over time; `None` unless it has stalled."""
+        return self._copies.get(vm) if vm in self._stalled else None
 
     def _copy_chart(self, migration: Migration | None) -> Iterator[Content]:
         if migration is not None and migration.vm in self._copies:

@@ -43,7 +43,7 @@ async def test_a_node_without_libvirt_is_not_relied_on(journal: Journal) -> None
         await operator.open("audit")
         await operator.until_sees("would start only after failing on charlie")
         await operator.pilot.resize_terminal(80, 24)
-        await operator.until_sees("⚠ failover")
+        await operator.until_sees("at risk")
         backend.world.start_libvirt("charlie")
         await operator.until_sees("✔ can lose any node")
 
@@ -83,7 +83,7 @@ async def test_no_verdict_outlives_a_lost_node(
         await operator.until_sees("checking failover")
         assert not operator.sees("can lose any node")
         answer.set()
-        await operator.until_sees("no failover: without")
+        await operator.until_sees("cannot lose a node: without")
 
 
 async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(

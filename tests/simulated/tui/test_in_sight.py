@@ -51,15 +51,40 @@ async def test_an_evacuation_ticks_off_its_vms(journal):
         await operator.until(lambda: matches(operator, r"✔ \S+ → .*paused"), "ticked", step_s=5)
 
 
-async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, journal):
+async def test_the_queue_counts_a_vm_that_moves_along(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal) as operator:
+        await operator.press(":")
+        await operator.type("move api,web1 bravo")
+        await operator.until_sees("Move")
+        await operator.press("enter")
+        await operator.until_sees("Cancel")
+        await confirm(operator)
+        await operator.until(lambda: matches(operator, r"Queue  0 of \d done"), "queued", step_s=0)
+        assert operator.sees("0 of 3 done") and operator.sees("cache → bravo")
+
+
+async def test_the_time_left_fits_beside_a_long_name(journal):
+    backend = SimulatedBackend(4, 24, 1, 0, "calm")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        colleague_moves(operator, "monitoring", "charlie")
+        await let_pass(operator, 5)
+        assert matches(operator, r"monitoring → charlie .*iB/s  >\d:\d\d left +a Abort")
+
+
+async def test_a_stalled_migration_has_a_chart_while_it_is_selected(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "stubborn"), journal) as operator:
+        operator.board.select("web1")
+        await operator.until(lambda: matches(operator, "memory left  [▁-█]"), "a chart")
+        assert operator.backend.cluster.migration("web1").stalled
+
+
+async def test_the_details_of_a_migration_show_how_its_memory_has_shrunk(backend, journal):
     async with at_the_app(backend, journal) as operator:
         colleague_moves(operator, "web1", "bravo")
         await let_pass(operator, 6)
-        assert not operator.sees("memory left")
         operator.board.select("web1")
-        await operator.until(
-            lambda: matches(operator, "memory left  [█▇▆].*[▄▃▂]"), "a chart", step_s=0
-        )
+        await let_pass(operator, 1)
+        assert not operator.sees("memory left")
         await operator.press("i")
         await operator.until_sees("Memory left to copy", step_s=0)
         assert operator.sees("8G┤")

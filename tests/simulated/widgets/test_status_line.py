@@ -83,7 +83,8 @@ async def test_who_is_on_the_way_and_who_takes_no_vm_is_counted() -> None:
     assert "◐ 2 nodes standby" in await shown(with_nodes(UP, NodeState.STANDBY, NodeState.STANDBY))
     assert "standby" not in await shown(with_nodes(UP, UP, UP))
     moving = Migration("web1", "alpha", "bravo", Phase.COPYING)
-    assert "➜ 1 migrating" in await shown(replace(one, migrations=(moving,)))
+    waiting = Migration("web2", "alpha", "bravo", Phase.WAITING)
+    assert "➜ 1 migrating" in await shown(replace(one, migrations=(moving, waiting)))
 
 
 @pytest.mark.parametrize("width", [80, 120, 200])
