@@ -37,6 +37,7 @@ _COMMANDS = {
     "Confirm fencing": ("confirm-fencing", "fence", "stonith"),
     "End standby": ("failback",),
     "Move VMs back": ("failback",),
+    "Rolling reboot": ("patch", "update", "upgrade"),
     "Resources": ("fence", "stonith"),
     "Events": ("since",),
     "VMs": ("status",),

@@ -160,6 +160,7 @@ async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_star
         await operator.until_sees("stopped at bravo", step_s=5)
         assert operator.sees("mail is still OFF") and operator.sees("Z Continue")
         assert "--continue" not in operator.screen_text()
+        assert backend.cluster.node("bravo").standby and not operator.sees("End standby")
         health = operator.controller.health_monitor.assessment.health
         assert any("mail is OFF" in each.text for each in health.errors)
         operator.app.clear_notifications()
@@ -220,3 +221,10 @@ async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
         await confirm(operator)
         await operator.until_sees("paused: charlie is empty")
         assert (len(charlie.updates), charlie.boots) == (1, 1)
+
+
+async def test_the_word_patch_finds_it(journal):
+    async with at_the_app(small_cluster(), journal) as operator:
+        await operator.press(":")
+        await operator.type("patch")
+        await operator.until_sees("Rolling reboot")
