@@ -146,9 +146,7 @@ _EVERYWHERE = (
 )
 
 
-DRY_RUN = click.option(
-    "--dry-run", is_flag=True, help="Show the plan and the commands, and change nothing."
-)
+DRY_RUN = click.option("--dry-run", is_flag=True, help="Show the plan, and change nothing.")
 
 
 def options_everywhere(function: F) -> F:

@@ -96,7 +96,7 @@ def _list_warnings(
 
 
 def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
-    """Yield which VMs get which temporary timeout and migration options."""
+    """Yield which VMs get which temporary migration options."""
     for text, names in _group_by_text({each.vm: _tuning_text(each) for each in planned}):
         if text:
             yield f"for this move only, vmferry gives {names} {text}"
@@ -129,9 +129,8 @@ def _describe_steering(planned: Sequence[Safeguard]) -> str:
 
 
 def _tuning_text(safeguard: Safeguard) -> str:
-    """Name a VM's temporary timeout and migration options; empty if it gets none."""
-    timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
-    return " and ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
+    """Name a VM's temporary migration options; empty if it gets none."""
+    return " and ".join(_OPTION_TEXTS[each] for each in safeguard.options)
 
 
 def _group_by_text(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:

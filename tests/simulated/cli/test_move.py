@@ -45,6 +45,7 @@ def test_several_vms_move_live_with_one_plan(vmferry: Vmferry) -> None:
     ("line", "code", "said"),
     [
         ("move web1 legacy-erp bravo", 4, "legacy-erp"),
+        ("move web1", 2, "the NODE to move it to"),
         ("move web1 wbe2 bravo", 2, "no VM 'wbe2'"),
         ("migrate web1 vpn bravo", 2, "separate several VMs with commas"),
         ("move 192.0.2.1 bravo", 2, "no running VM is known to have the address 192.0.2.1"),
@@ -79,3 +80,9 @@ def test_an_address_that_two_guests_have_names_neither(
     ended = vmferry("stop", "172.17.0.1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (2, [])
     assert "more than one VM has the address" in ended.err
+
+
+def test_a_preview_has_no_word_of_bans_and_no_line_for_the_timeout(vmferry):
+    shown = vmferry("preview", "web1", "bravo", on=calm()).out
+    assert "remove the constraint of the move of web1" in shown
+    assert "bans" not in shown and "for this move only" not in shown

@@ -142,7 +142,7 @@ async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
     none = dict.fromkeys(("migrate_to_timeout_s", "migrate_from_timeout_s", "stop_timeout_s"))
     await scene.given(memory_bytes=2500 * MiB, **none)
     await scene.plan()
-    assert "a timeout of 120 s" in " ".join(scene.proposal.briefing.forecast)
+    assert [each.timeout_s for each in scene.proposal.migrations.safeguards.vms] == [120]
     assert (await scene.run())[-1].result.duration_s > 20
     await scene.check(TARGET)
 

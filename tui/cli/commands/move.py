@@ -16,6 +16,15 @@ from tui.cli.runner.run import invoke
 from tui.cli.session import Session
 
 
+def _require_vms(
+    _ctx: click.Context, _param: click.Parameter, vms: tuple[str, ...]
+) -> tuple[str, ...]:
+    """click takes a lone word for the NODE, but the operator has meant a VM."""
+    if not vms:
+        raise click.UsageError("Missing argument: name a VM, and then the NODE to move it to.")
+    return vms
+
+
 @click.command(
     cls=Command,
     short_help="Move one VM or several to a node.",
@@ -26,7 +35,7 @@ from tui.cli.session import Session
     },
 )
 @click.argument(
-    "vms", metavar=SEVERAL, nargs=-1, required=True, shell_complete=lists_of_vms("nodes")
+    "vms", metavar=SEVERAL, nargs=-1, callback=_require_vms, shell_complete=lists_of_vms("nodes")
 )
 @click.argument("node", shell_complete=lists_of_vms("nodes"))
 @PROTECT

@@ -17,8 +17,8 @@ from backends.operations.supervising.rescue.mode import RescueMode
 KIND = "migration-aborted"
 _ABORTS = (RescueMode.ABORT, RescueMode.CUT)
 _RESCUED: dict[str, str] = {
-    RescueMode.RECOVER: "You recovered it: its guest was not restarted",
-    RescueMode.GUARD: "You had guarded it: its guest was not restarted",
+    RescueMode.RECOVER: "You recovered it",
+    RescueMode.GUARD: "You had guarded it",
 }
 _TRACES = frozenset({"vm-maintenance", "prefer", "cleared", "ban", "migration-open"})
 _FAILED = ("migrate_to-", "migrate_from-")
@@ -56,7 +56,7 @@ def _find_last_rescue(journal: Journal, cluster: Cluster, vm: str) -> RescueInte
 
 
 def _mention_rescue(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
-    """Add to the explanation of a failed migration that the operator prevented a restart."""
+    """Add to the explanation of a failed migration that the operator has stepped in."""
     event = found.event
     if event is None or not event.kind.startswith(_FAILED) or not _is_running(cluster, intent.vm):
         return found
