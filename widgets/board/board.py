@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import ClassVar, TypeAlias
 
@@ -26,8 +27,9 @@ from widgets.board.css import BOARD_CSS
 from widgets.board.keys import KEYS, find_action, possible, typed_in
 from widgets.board.model import BoardModel
 from widgets.board.mouse import Mouse
-from widgets.board.navigation import Direction, Position
+from widgets.board.navigation import Direction, Position, spot_of
 from widgets.board.painter import PaintedBoard, Painter, ViewState, dirty_regions
+from widgets.board.pointer import Pointer
 from widgets.board.target_list import TargetListController
 from widgets.board.viewport import Viewport
 
@@ -68,6 +70,7 @@ class Board(ScrollView, can_focus=True):
         self._mouse = Mouse(
             self, self._controller, self._choosing, lambda: self.viewport, self._look_at
         )
+        self._pointer = Pointer()
         self._theme = ComponentStyles(self, "board", own_labels=True)
         self._painter = Painter(self._theme.style)
         self._painted: PaintedBoard | None = None
@@ -79,17 +82,29 @@ class Board(ScrollView, can_focus=True):
 
     def show(self, cluster: Cluster, assessment: Assessment | None = None) -> None:
         """Draw a new state of the cluster; selection, marks and a drag follow their VMs. A selected
-        VM that was in sight stays there, also on another node."""
+        VM that was in sight stays there, also on another node, unless the mouse is in use."""
+        is_pointed_at = self._follow_pointer()
         if not self._model.fits(self.size):
             self.on_resize()
         before, seen = self.selection, self._controller.seen_in(self.viewport) is not None
         self._controller.show(cluster, assessment or Assessment())
         self._place()
         vm, node = self.selection.vm, self.selection.node
-        if seen and not self.dragging and vm == before.vm and node != before.node:
-            self.select(vm, node)
+        has_moved = vm == before.vm and node != before.node
+        is_lost = self._controller.seen_in(self.viewport) is None
+        if seen and (has_moved or is_lost) and not (self.dragging or is_pointed_at):
+            self.select(vm, node, self.selection.domain)
         else:
             self._renew()
+
+    def _follow_pointer(self) -> bool:
+        """Tell the model which node the mouse is on. Returns whether there is one."""
+        model, position = self._model, self.app.mouse_position
+        now = asyncio.get_running_loop().time()
+        model.pointed_at = None
+        if self._pointer.is_in_use(position, now, is_waiting=model.has_moves) and self.size.area:
+            model.pointed_at = self.viewport.node_at(position - self.content_region.offset)
+        return model.pointed_at is not None
 
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None:
         """Show what a move of the dragged VMs to each node would be, and the best node."""
@@ -222,7 +237,8 @@ class Board(ScrollView, can_focus=True):
 
     def _look_at(self, spot: Position | None) -> None:
         """Scroll a region into view, and paint."""
-        if self._model.expand(self.selection.node):
+        is_asked_for = spot is not None or not self.selection.same_place(self._shown.selection)
+        if is_asked_for and not self._is_card_placed() and self._model.expand(self.selection.node):
             self._place()
         if spot is not None:
             there = self.viewport.to_see(*spot)
@@ -230,10 +246,15 @@ class Board(ScrollView, can_focus=True):
                 self.scroll_to(*there, animate=False, immediate=True, force=True)
         self._renew()
 
+    def _is_card_placed(self) -> bool:
+        """Whether a card is selected that has its place in the layout."""
+        spot = spot_of(self._model.scene, self.selection)
+        return spot is not None and spot[1] is not None and self.viewport.has_place(*spot)
+
     def _place(self) -> None:
         """Lay everything out again; during a drag, cards do not move closer together."""
         self._painter.keep(self._model.scene)
-        self._model.expand(self.selection.node)
+        self._model.expanded = self.selection.node or self._model.expanded
         # By the terminal's height, so that no card jumps when a task takes a line.
         head_lines = 4 if self.app.size.height >= _TALL else 3
         self._model.place(
@@ -266,9 +287,12 @@ class Board(ScrollView, can_focus=True):
         self._looks_anew()
 
     def on_resize(self) -> None:
-        seen = self._controller.seen_in(self.viewport)
+        seen, room = self._controller.seen_in(self.viewport), self._model.room
+        is_pointed_at = self._follow_pointer()
         self._place()
         self._moved()
+        if is_pointed_at and room == self._model.room:
+            seen = None  # A task may cover the cursor: scrolling would move the cards.
         self._look_at(seen)
 
     def watch_scroll_y(self, old_value: float, new_value: float) -> None:
@@ -308,7 +332,7 @@ class Board(ScrollView, can_focus=True):
 
     def action_mark_all(self) -> None:
         """Mark all VMs that the filter shows, or unmark them."""
-        self.toggle(*(card.vm.id for card in self._model.scene.cards))
+        self.toggle(*(card.vm.id for card in self._model.scene.cards if not card.is_gap))
 
     def action_dense(self) -> None:
         """Switch between one and two lines a VM."""

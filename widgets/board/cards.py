@@ -34,6 +34,7 @@ from widgets.base.marks import (
     state_mark,
 )
 from widgets.base.text import gauge, gauge_parts
+from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card
 
 _UNMANAGED = " no resource "
@@ -49,6 +50,7 @@ _WITH_PERCENT = 19
 _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""
 _SHORTEST_BAR = 4
+_SHORTEST_NODE = 5
 _CLOSE = 2
 """A timeout threatens if it is less than so many times the time left away."""
 
@@ -63,6 +65,7 @@ def paint_card(
     *,
     divided: bool = False,
     spare: int = 0,
+    names: Names = NO_NAMES,
 ) -> tuple[Line, ...]:
     """Paint a card of `lines` lines (1 or 2), each `width` cells wide. `divided`: a line parts it
     from the card beside it. `spare`: the cells that it has more than the narrowest card. They stay
@@ -78,9 +81,23 @@ def paint_card(
         texts = _lay_out_migrating(card, card.migration, inner, lines)
     else:
         texts = _lay_out_resting(card, inner, lines, marked)
+    title, signs = texts[0]
+    texts[0] = _fit_title(title, width - 2 - _count_cells(signs), names), signs
     return tuple(
         row(width, [edge, *left], [*right, end], look=look, ground=ground) for left, right in texts
     )
+
+
+def _fit_title(title: Sequence[Span], room: int, names: Names) -> list[Span]:
+    """Shorten a title. The VM's name matters more than the other node of its migration."""
+    glyph, (name, tone), *route = title
+    fitted = [glyph, (names.shorten(name, room - _count_cells([glyph])), tone)]
+    if route:
+        arrow, (node, tone) = route
+        room -= _count_cells([*fitted, arrow])
+        if room >= min(_SHORTEST_NODE, cell_len(node)):
+            fitted += [arrow, (names.shorten(node, room), tone)]
+    return fitted
 
 
 def paint_unmanaged(
@@ -89,6 +106,10 @@ def paint_unmanaged(
     """Paint a domain for which Pacemaker has no resource."""
     name, size = f"· {domain.name}", f"  {bytes_text(domain.memory_bytes)}"
     texts = [(name, ""), (size, _UNMANAGED)] if lines == 2 else [(name, _UNMANAGED)]
+    if lines == 1 and cell_len(name + _UNMANAGED) >= width:
+        texts = [(name, "")]
+    elif lines == 2 and cell_len(size + _UNMANAGED) >= width:
+        texts = [(name, ""), ("", _UNMANAGED)]
     edge: Span = ("▌", Tone.ACCENT) if has_cursor else (" ", Tone.MUTED)
     ground = Background.CURSOR if has_cursor else Background.PLAIN
     return tuple(
@@ -220,9 +241,11 @@ def _lay_out_migrating(card: Card, migration: Migration, width: int, lines: int)
     title: list[Span] = [
         (f"{ARRIVING_GLYPH if card.arriving else mark.glyph} ", mark.tone),
         (card.vm.id, Tone.MUTED if card.arriving else _choose_name_tone(card)),
-        (f" ← {migration.source}" if card.arriving else f" → {migration.target or '?'}", mark.tone),
+        (" ← " if card.arriving else " → ", mark.tone),
+        ((migration.source if card.arriving else migration.target) or "?", mark.tone),
     ]
-    number: list[Span] = [(f" {percent_text(percent)}", Tone.STRONG)]
+    digits = percent_text(percent)
+    number: list[Span] = [(f" {digits if width >= _WITH_PERCENT else digits.strip()}", Tone.STRONG)]
     if signs := _list_migration_signs(card, migration):
         if lines == 2:
             return [(title, number), _lay_out_sign_line(signs, migration, card.forecast, width)]

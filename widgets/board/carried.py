@@ -7,7 +7,6 @@ All of it is drawn above the columns. The layout stays as it is, so no target mo
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
 from collections.abc import Sequence
 
 from msgspec import Struct
@@ -19,11 +18,12 @@ from backends.analysis.moves.estimate import about
 from backends.model.cluster import Node
 from backends.model.migration import Estimate
 from backends.model.plan import VerdictKind
-from backends.model.text import bytes_text, change_text, natural, percent_of
+from backends.model.text import bytes_text, change_text, percent_of
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
-from widgets.base.marks import Tone, load_tone, verdict_mark
+from widgets.base.marks import Tone, load_tone
 from widgets.board.cards import paint_card
-from widgets.board.headers import ground_of, tone_of
+from widgets.board.headers import ground_of, name_verdict, tone_of
+from widgets.board.names import Names
 from widgets.board.overlays import drag_text
 from widgets.board.scene import Card, Scene
 from widgets.board.targets import DragSession, DropVerdict
@@ -33,6 +33,7 @@ SLOT_LINES = 4
 _WIDEST = 34
 _STACKED = 3
 """Of several cards in the hand, so many are seen."""
+_CORNERS = len("╭  ╮")
 _SOLID, _DASHED = "─│", "╌╎"
 
 
@@ -66,9 +67,7 @@ def find_slot(
     head, free = viewport.place(column, None), _free_region(viewport)
     bottom = min(layout.columns[column].bottom - 1 - viewport.scroll.y, free.bottom)
     if not layout.has_rows and head.y >= 0 and bottom - head.bottom >= SLOT_LINES:
-        cards = viewport.scene.columns[column].cards
-        index = bisect_left(cards, natural(drag.vms[0]), key=lambda card: natural(card.vm.id))
-        y = viewport.place(column, index).y
+        y = viewport.place(column, len(viewport.scene.columns[column].cards)).y
         y -= layout.pitch * max(0, math.ceil((y + SLOT_LINES - bottom) / layout.pitch))
         region = Region(head.x + 1, max(y, head.bottom), head.width - 2, SLOT_LINES)
         return Slot(column, region, SLOT_LINES + layout.pitch - layout.card_lines)
@@ -117,7 +116,7 @@ def _free_region(viewport: Viewport) -> Region:
 
 def paint_outline(name: str, width: int, lines: int, look: StyleLookup) -> tuple[Line, ...]:
     """What stays where a card was."""
-    title: list[Span] = [(name, Tone.MUTED)]
+    title: list[Span] = [(name, Tone.MUTED)] if name else []
     if lines == 1:
         return (_border(" ╌ ", title, width, Tone.MUTED, look, _DASHED),)
     return (
@@ -136,14 +135,16 @@ def paint_carried(
     for vm in vms[:room]:
         spot = scene.find(vm.id)  # a filter may hide a marked one
         card = Card(vm) if spot is None else scene.columns[spot[0]].cards[spot[1]]
-        body += paint_card(card, region.width - 2, lines, look, Background.DRAGGED, False)
+        body += paint_card(
+            card, region.width - 2, lines, look, Background.DRAGGED, False, names=scene.all_names
+        )
     tone = Tone.ACCENT if offer is None or tone_of(offer) is Tone.MUTED else tone_of(offer)
-    title = _title(session, Tone.STRONG) if vms[1:] else []
+    title = _title(session, Tone.STRONG, region.width, scene.all_names) if vms[1:] else []
     return _box(title, body, [], region.width, tone, look, _SOLID)
 
 
 def paint_slot(
-    session: DragSession, node: Node, width: int, look: StyleLookup, *, filled: bool
+    session: DragSession, node: Node, width: int, names: Names, look: StyleLookup, *, filled: bool
 ) -> list[Line]:
     """The verdict, the node's memory before and after, and how long the copy would take."""
     offer = session.offer(node) or DropVerdict()
@@ -151,24 +152,25 @@ def paint_slot(
     tone, verdict = tone_of(offer), offer.verdict
     said: Span = (" … asking", Tone.MUTED)
     if verdict is not None:
-        mark = verdict_mark(verdict)
-        said = (f" {mark.glyph} {mark.word}", Tone.STRONG if filled else tone)
+        said = (f" {name_verdict(verdict, width - 3)}", Tone.STRONG if filled else tone)
     if verdict is not None and verdict.kind is VerdictKind.REFUSED:
         second: tuple[list[Span], list[Span]] = ([(f" {offer.why}", Tone.TEXT)], [])
     else:
         second = _memory(node, offer.used_after_bytes, width - 2)
     body = [row(width - 2, *text, look=look, ground=ground) for text in (([said], []), second)]
-    title = _title(session, Tone.STRONG if filled else Tone.MUTED)
-    outlook = _outlook(offer, session.estimates.get(node.name, ()))
+    title = _title(session, Tone.STRONG if filled else Tone.MUTED, width, names)
+    outlook = _outlook(offer, session.estimates.get(node.name, ()), width - _CORNERS)
     return _box(title, body, outlook, width, tone, look, _SOLID if filled else _DASHED)
 
 
-def _title(session: DragSession, tone: Tone) -> list[Span]:
+def _title(session: DragSession, tone: Tone, width: int, names: Names) -> list[Span]:
     assert session.dragging is not None
     sizes = [vm.memory_bytes for vm in session.dragged if vm.memory_bytes is not None]
     is_known = bool(sizes) and len(sizes) == len(session.dragged)
     size = f" · {bytes_text(sum(sizes))}" if is_known else ""
-    return [(drag_text(session.dragging), tone), (size, Tone.MUTED)]
+    room = width - _CORNERS
+    name = names.shorten(drag_text(session.dragging), room)
+    return [(name, tone), (size if cell_len(name + size) <= room else "", Tone.MUTED)]
 
 
 def _memory(node: Node, after_bytes: int | None, width: int) -> tuple[list[Span], list[Span]]:
@@ -179,7 +181,7 @@ def _memory(node: Node, after_bytes: int | None, width: int) -> tuple[list[Span]
     )
     cells = width - 1 - cell_len(number)
     if now is None or after is None or cells < 3:
-        return [(number, Tone.TEXT)], []
+        return [(number if cell_len(number) <= width else number.strip(), Tone.TEXT)], []
     used = min(cells - 1, round(cells * now / 100))
     added = max(1, min(cells, round(cells * after / 100)) - used)
     bar: list[Span] = [
@@ -190,7 +192,7 @@ def _memory(node: Node, after_bytes: int | None, width: int) -> tuple[list[Span]
     return bar, [(number, Tone.TEXT)]
 
 
-def _outlook(offer: DropVerdict, estimates: Sequence[Estimate]) -> list[Span]:
+def _outlook(offer: DropVerdict, estimates: Sequence[Estimate], room: int) -> list[Span]:
     if offer.verdict is not None and offer.verdict.reboots:
         count = len(offer.verdict.reboots)
         return [("a guest stops" if count == 1 else f"{count} guests stop", Tone.BAD)]
@@ -199,9 +201,12 @@ def _outlook(offer: DropVerdict, estimates: Sequence[Estimate]) -> list[Span]:
     if not estimates or any(each.copied_bytes is None or each.option for each in estimates):
         return []
     if any(each.expected_s is None for each in estimates):
-        return [(f"{bytes_text(sum(e.copied_bytes or 0 for e in estimates))} to copy", Tone.TEXT)]
-    text = about(max(each.expected_s or 0 for each in estimates))
-    return [(f"{text} each" if estimates[1:] else f"takes {text}", Tone.TEXT)]
+        text = bytes_text(sum(each.copied_bytes or 0 for each in estimates))
+        whole = f"{text} to copy"
+    else:
+        text = about(max(each.expected_s or 0 for each in estimates))
+        whole = f"{text} each" if estimates[1:] else f"takes {text}"
+    return [(whole if cell_len(whole) <= room else text, Tone.TEXT)]
 
 
 def _box(

@@ -81,7 +81,9 @@ class BoardController:
     def seen_in(self, viewport: Viewport) -> Position | None:
         """The position of the cursor, if it is visible."""
         spot = self._spot()
-        return spot if spot is not None and viewport.clipped(viewport.place(*spot)) else None
+        if spot is None or not viewport.has_place(*spot):
+            return None
+        return spot if viewport.clipped(viewport.place(*spot)) else None
 
     def _follow(self, before: Position | None) -> None:
         spot = followed(self._model.scene, self.selection, before)
@@ -168,7 +170,9 @@ class BoardController:
     def lift_selected(self) -> None:
         """Start a drag of the marked VMs, or of the selected one."""
         vm = self.selection.to_take()
-        if vm is None:
+        if vm is None and self.selection.domain is None:
+            self._say(messages.Unmovable("", "Select a VM first."))
+        elif vm is None:
             self.complain()
         elif not self.session.dragging:
             self.lift(self.sources_with(vm, complain=True))

@@ -14,7 +14,7 @@ from rich.segment import Segment
 from backends.analysis.health.problems import Grade
 from backends.analysis.states import is_rebooting
 from backends.model.cluster import Node, NodeState
-from backends.model.plan import VerdictKind
+from backends.model.plan import Verdict, VerdictKind
 from backends.model.text import UNKNOWN, bytes_text, change_text, percent_of, percent_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import (
@@ -29,12 +29,16 @@ from widgets.base.marks import (
     resting_mark,
     verdict_mark,
 )
-from widgets.base.text import escape_control, fit, gauge_parts, sparkline, wrap
+from widgets.base.text import fit, gauge_parts, sparkline, wrap
+from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Column
 from widgets.board.targets import DropVerdict
 
 _ROUND = "╭─╮├┤│╰╯"
 _HEAVY = "┏━┓┠┨┃┗┛"
+_SHORTEST_BAR = 3
+_WITH_CPU = 18
+"""Cells from which a verdict has the CPU load beside the memory."""
 
 VERDICT_GROUNDS = {
     VerdictKind.LIVE: Background.LIVE,
@@ -58,6 +62,13 @@ def tone_of(offer: DropVerdict) -> Tone:
     if offer.home or offer.verdict is None:
         return Tone.MUTED
     return verdict_mark(offer.verdict).tone
+
+
+def name_verdict(verdict: Verdict, width: int) -> str:
+    """Return the verdict's glyph and words. Where they do not fit, the warning is what stays."""
+    mark = verdict_mark(verdict)
+    whole = f"{mark.glyph} {mark.word}"
+    return whole if cell_len(whole) <= width else f"{mark.glyph} {mark.word.rpartition(', ')[2]}"
 
 
 class Frame(Struct, frozen=True):
@@ -98,6 +109,9 @@ class Header(Struct, frozen=True):
     filtered: bool = False
     is_dense: bool = False
     """Whether cards have one line, so that one with a problem is easily missed."""
+    names: Names = NO_NAMES
+    hidden: tuple[int, int] = (0, 0)
+    """How many cards are out of sight, above and below."""
 
     @property
     def node(self) -> Node:
@@ -124,10 +138,11 @@ def paint_row(
     """A node in one line: its load and what is unusual, or the verdict during a drag."""
     column, node, frame, offer = header.column, header.node, header.frame, header.offer
     pointed_at = offer.target if offer is not None else header.selected
+    name_cells = min(name_cells, width // 4)
     spans: list[Span] = [
         (frame.box[:2] if expanded else "▌›" if pointed_at else " ›", frame.tone),
         (f" {header.mark.glyph} ", header.mark.tone),
-        (fit(escape_control(node.name), min(name_cells, width // 4)) + " ", Tone.STRONG),
+        (fit(header.names.shorten(node.name, name_cells), name_cells) + " ", Tone.STRONG),
     ]
     if offer is not None:
         (words, best), *facts = _verdict(node, offer, width, 3)
@@ -143,7 +158,21 @@ def paint_row(
     spans.append((" ", Tone.TEXT))
     end, fill = (frame.box[2], frame.box[1]) if expanded else ("", " ")
     ground = header.ground if pointed_at else Background.PLAIN
-    return row(width, spans, [(end, frame.tone)], look=look, ground=ground, fill=(fill, frame.tone))
+    hidden = _show_hidden(header) if expanded else []
+    return row(
+        width,
+        spans,
+        [*hidden, (end, frame.tone)],
+        look=look,
+        ground=ground,
+        fill=(fill, frame.tone),
+    )
+
+
+def _show_hidden(header: Header) -> list[Span]:
+    """Say how many cards are out of sight, as in `↑2 ↓5`."""
+    counts = [f"{arrow}{count}" for arrow, count in zip("↑↓", header.hidden, strict=True) if count]
+    return [(f" {' '.join(counts)} ", Tone.ACCENT)] if counts else []
 
 
 def _summary(header: Header, width: int) -> Iterator[_Spans]:
@@ -202,13 +231,12 @@ def _padded(width: int, text: _Spans, look: StyleLookup, ground: Background) -> 
 
 def _title(header: Header, width: int, look: StyleLookup) -> Line:
     box, tone = header.frame.box, header.frame.tone
-    name = [
-        (f"{header.mark.glyph} ", header.mark.tone),
-        (header.node.name, Tone.ACCENT if header.selected else Tone.STRONG),
-    ]
-    left: list[Span] = [(f"{box[0]}{box[1]} ", tone), *name, (" ", tone)]
+    left: list[Span] = [(f"{box[0]}{box[1]} ", tone), (f"{header.mark.glyph} ", header.mark.tone)]
     right: list[Span] = [(" DC ", Tone.ACCENT)] if header.node.is_dc else []
     right.append((f"{box[1]}{box[2]}", tone))
+    room = width - sum(cell_len(text) for text, _ in (*left, *right))
+    name = header.names.shorten(header.node.name, room if header.node.is_dc else room - 1)
+    left += [(name, Tone.ACCENT if header.selected else Tone.STRONG), (" ", tone)]
     return row(width, left, right, look=look, fill=(box[1], tone))
 
 
@@ -223,6 +251,8 @@ def _rule(header: Header, width: int, look: StyleLookup) -> Line:
         left.append((f" {name} ", alarm_tone))
         if len(alarms) > 1:
             right.insert(0, (f" +{len(alarms) - 1} ", alarm_tone))
+    if sum(cell_len(text) for text, _ in (*left, *_show_hidden(header), *right)) <= width:
+        right[-1:-1] = _show_hidden(header)
     return row(width, left, right, look=look, fill=("─", tone))
 
 
@@ -240,7 +270,10 @@ def _state(header: Header) -> list[Span]:
 
 def _load(header: Header, width: int, lines: int) -> list[_Spans]:
     column, node, history = header.column, header.node, header.column.trend
-    state: _Spans = (_state(header), [_counted(column, header.filtered)])
+    words, (count, tone) = _state(header), _counted(column, header.filtered)
+    if sum(cell_len(text) for text, _ in words) + cell_len(count) >= width:
+        count = " " + count.rpartition(" ")[0]  # The state matters more than the word "VMs".
+    state: _Spans = (words, [(count, tone)])
     if not column.numbers_known and column.trouble:
         wrapped = wrap(column.trouble, width, lines - 1)
         return [state, *(([(text, Tone.WARN)], []) for text in wrapped)]
@@ -261,7 +294,7 @@ def _load(header: Header, width: int, lines: int) -> list[_Spans]:
 
 def _gauge(name: str, percent: float | None, number: str, spark: str, width: int) -> _Spans:
     room = width - cell_len(name) - 2 - cell_len(number)
-    if room < cell_len(spark):
+    if room < cell_len(spark) + _SHORTEST_BAR:
         spark = ""
     filled, empty = gauge_parts(percent, room - cell_len(spark))
     label = f"{name} " if room >= 0 else ""
@@ -301,9 +334,10 @@ def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Sp
         return [([("● here now", Tone.MUTED)], []), load]
     if offer.verdict is None:
         return [([("… asking", Tone.MUTED)], []), load]
-    mark = verdict_mark(offer.verdict)
-    best: list[Span] = [(f"{BEST.glyph} {BEST.word}", BEST.tone)] if offer.best else []
-    said: list[_Spans] = [([(f"{mark.glyph} {mark.word}", Tone.STRONG)], best)]
+    words, star = name_verdict(offer.verdict, width), f"{BEST.glyph} {BEST.word}"
+    if cell_len(words + star) >= width:
+        star = BEST.glyph
+    said: list[_Spans] = [([(words, Tone.STRONG)], [(star, BEST.tone)] if offer.best else [])]
     if offer.verdict.kind is not VerdictKind.REFUSED:
         said.append(load)
     why = wrap(offer.why, width, lines - len(said))
@@ -315,4 +349,6 @@ def _load_text(node: Node, offer: DropVerdict, width: int) -> str:
     memory = change_text(node.memory_used_bytes, offer.used_after_bytes, node.memory_bytes)
     cpu = percent_text(node.cpu_percent).strip()
     wordings = (f"mem {memory}  cpu {cpu}", f"{memory}  cpu {cpu}", f"{memory} {cpu}")
-    return next((text for text in wordings if cell_len(text) <= width), wordings[-1])
+    if width < _WITH_CPU:
+        return memory
+    return next((text for text in wordings if cell_len(text) <= width), memory)

@@ -1,6 +1,6 @@
 """Where everything on the board is. Pure geometry, in cells of the whole board.
 
-A header stays visible while its band is scrolled.
+While a band is scrolled, each node's header and last cards stay visible, so that none looks empty.
 """
 
 from __future__ import annotations
@@ -79,8 +79,15 @@ class Layout(Struct, frozen=True):
 
     def head_top(self, band: Band, scroll_y: int) -> int:
         """The line of the band's headers when the board is scrolled to `scroll_y`."""
-        lowest = band.top + max(0, band.height - self.head_height - 1)
+        lowest = band.top + max(0, band.height - self.head_height - self.card_lines - 1)
         return max(band.top, min(scroll_y, lowest))
+
+    def body_top(self, column: int, scroll_y: int) -> int:
+        """The line of a column's first card. Its last card never scrolls under the header."""
+        band = self.band_of(column)
+        last_row = max(0, self.counts[column] - 1) // self.lanes
+        top = max(band.top, self.head_top(band, scroll_y) - last_row * self.pitch)
+        return top + self.head_height
 
     def lane(self, column: int, lane: int) -> tuple[int, int]:
         """The left edge and the width of a lane."""
@@ -91,11 +98,11 @@ class Layout(Struct, frozen=True):
     def lane_widths(self, column: int) -> tuple[int, ...]:
         return tuple(self.lane(column, lane)[1] for lane in range(self.lanes))
 
-    def card(self, column: int, index: int) -> Region:
+    def card(self, column: int, index: int, scroll_y: int = 0) -> Region:
         """The region of the `index`-th card of a column."""
         row, lane = divmod(index, self.lanes)
         x, width = self.lane(column, lane)
-        y = self.columns[column].y + self.head_height + row * self.pitch
+        y = self.body_top(column, scroll_y) + row * self.pitch
         return Region(x, y, width, self.card_lines)
 
     def at(self, x: int, y: int, scroll_y: int = 0) -> Hit | None:
@@ -110,7 +117,7 @@ class Layout(Struct, frozen=True):
             return None
         if y < self.head_top(band, scroll_y) + self.head_height:
             return Hit(column, Part.HEAD)
-        row, line = divmod(y - band.top - self.head_height, self.pitch)
+        row, line = divmod(y - self.body_top(column, scroll_y), self.pitch)
         for lane in range(self.lanes if line < self.card_lines else 0):
             left, width = self.lane(column, lane)
             index = row * self.lanes + lane
@@ -139,6 +146,34 @@ def arrange_in(size: Size, counts: Sequence[int], shape: Shape) -> tuple[Layout,
         if needed == bars:
             return layout, view
         bars = needed
+
+
+def refill(layout: Layout, lines: int, counts: Sequence[int], fixed: int) -> tuple[Layout, Size]:
+    """Put other numbers of cards into a layout, for a view of so many lines. No band shrinks.
+    Those above the column `fixed` do not grow either, and show only the cards that fit."""
+    columns: list[Region] = []
+    bands: list[Band] = []
+    shown: list[int] = []
+    frame, top = layout.head_height + 1, 0
+    for band in layout.bands:
+        wanted = counts[band.first : band.last]
+        needed = frame + measure_body(max(wanted), layout.pitch, layout.lanes)
+        height = band.height
+        if band is layout.bands[-1] and not layout.has_rows:
+            height = max(needed, lines - top)
+        elif band.last > fixed and any(wanted):
+            height = max(needed, height)
+        rows = max(0, (height - frame - layout.card_lines) // layout.pitch + 1)
+        shown += (min(count, rows * layout.lanes) for count in wanted)
+        for column in layout.columns[band.first : band.last]:
+            columns.append(column._replace(y=top, height=height))
+        bands.append(replace(band, top=top, height=height))
+        top += height
+    layout = replace(
+        layout, columns=tuple(columns), counts=tuple(shown), bands=tuple(bands), height=top
+    )
+    view = Size(layout.width, lines)
+    return layout, view - Size(0, is_partial(layout, view))
 
 
 def cover(layout: Layout, view: Size, lines: int) -> tuple[Layout, Size]:

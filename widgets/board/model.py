@@ -8,16 +8,29 @@ from textual.geometry import Size
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
-from widgets.board.layout import NO_LAYOUT, Layout, arrange_in, cover, is_partial
-from widgets.board.scene import BoardCards, Scene, build_cards, make_scene, put_matches_first
-from widgets.board.shape import Shape, Wishes, choose_shape
+from backends.model.replace import replace
+from widgets.board.layout import NO_LAYOUT, Layout, arrange_in, cover, is_partial, refill
+from widgets.board.names import Names
+from widgets.board.scene import (
+    BoardCards,
+    Scene,
+    build_cards,
+    keep_places,
+    make_scene,
+    put_matches_first,
+)
+from widgets.board.shape import Wishes, choose_shape
 from widgets.board.trends import Trends
 
 _TRAY = Size(0, 1)
 
 
 class BoardModel:
-    """Cards that did not change stay the same objects."""
+    """Cards that did not change stay the same objects.
+
+    While VMs move or the mouse is on a node, the board holds still: cards keep their order and
+    their height. It is sorted and fitted to the room again afterwards.
+    """
 
     def __init__(self) -> None:
         self.cluster = Cluster()
@@ -31,8 +44,15 @@ class BoardModel:
         self._size = Size(0, 0)
         self._covered = 0
         self._held: Layout | None = None
-        self._placed: tuple[Size, tuple[int, ...], Shape, int] | None = None
-        self._expanded: str | None = None
+        self.pointed_at: str | None = None
+        """The node under the mouse."""
+        self._uncovered = NO_LAYOUT
+        """The layout if tasks took no lines."""
+        self._arranged_for: object = None
+        """What the layout depends on besides the cards; `None` if it has to be made anew."""
+        self._folded: set[int] = set()
+        self.expanded: str | None = None
+        """Where not all rows can show their cards, this one does."""
         self._judged = Assessment()
         self._trends = Trends()
         self._filter = ""
@@ -45,7 +65,20 @@ class BoardModel:
         self.cluster, self._judged = cluster, assessment
         self._trends = self._trends.after(cluster)
         self._last_nodes = {vm.id: vm.node or self._last_nodes.get(vm.id) for vm in cluster.vms}
+        before = self.scene
         self._compose()
+        if self._holds_still:
+            self.scene = keep_places(self.scene, before, self.pointed_at)
+
+    @property
+    def has_moves(self) -> bool:
+        """Whether VMs migrate, or wait for it."""
+        return bool(self.cluster.migrations or self._judged.queued)
+
+    @property
+    def _holds_still(self) -> bool:
+        is_present = self.cluster.history_position is None
+        return is_present and (self.has_moves or self.pointed_at is not None)
 
     def filter(self, text: str) -> None:
         """Hide cards that the filter does not match."""
@@ -59,7 +92,9 @@ class BoardModel:
 
     def _compose(self) -> None:
         self._board_cards = build_cards(self.cluster, self._filter, self._board_cards, self._judged)
-        self.scene = make_scene(self.cluster, self._board_cards, self._trends.of, self.text)
+        scene = make_scene(self.cluster, self._board_cards, self._trends.of, self.text)
+        names, known = (*self._last_nodes, *scene.nodes), self.scene.all_names
+        self.scene = replace(scene, all_names=known if known.names == names else Names(names))
         if self.text and self._has_hidden_nodes:
             self.scene = put_matches_first(self.scene)
 
@@ -83,9 +118,14 @@ class BoardModel:
         return size == self._size or not size.area
 
     def expand(self, node: str | None) -> bool:
-        """Where nodes are rows, let this one show its cards. Returns whether the layout changes."""
-        before, self._expanded = self._expanded, node or self._expanded
-        return self.layout.has_rows and before != self._expanded
+        """Let this node show all its cards. Returns whether the layout has to be made anew."""
+        column = self.scene.index(node)
+        if column is None or column >= len(self.layout.counts):
+            return False
+        if self.layout.counts[column] >= self._count_cards()[column]:
+            return False
+        self._arranged_for = None
+        return True
 
     def place(
         self, size: Size, head_lines: int = 3, covered: int = 0, *, steady: bool = False
@@ -94,31 +134,42 @@ class BoardModel:
         `covered`: the lines that the widget has lost for a while, which must not move any card."""
         if size.area:  # out of sight it has none, and comes back as it was
             self._size, self._covered = size, covered
+        scene, counts = self.scene, self._count_cards()
+        lines = self.room.height - (scene.tray is not None)
+        wanted = (self.room, head_lines, self.pitch, scene.nodes, self.text)
+        if wanted == self._arranged_for and (steady or self._holds_still):
+            shown = [0 if row in self._folded else count for row, count in enumerate(counts)]
+            fixed = scene.index(self.pointed_at) if self.pointed_at else None
+            layout, view = refill(self._uncovered, lines, shown, fixed or 0)
+        else:
+            # The tray's line is set aside, or the first VM that stops could change the shape.
+            wishes = self._gather_wishes(head_lines, steady=steady)
+            shape = choose_shape(self.room - _TRAY, self._count_places(), wishes)
+            layout, view = arrange_in(Size(self.room.width, lines), counts, shape)
+            self._folded = {row for row, count in enumerate(counts) if count > shape.places[row]}
+        if not scene.filtered:
+            self._has_hidden_nodes = is_partial(layout, view)
+        self._arranged_for, self._uncovered = wanted, layout
+        self.layout, self.view = cover(layout, view, self._covered)
+
+    @property
+    def room(self) -> Size:
+        """The size of the widget if tasks took no lines."""
+        return self._size + Size(0, self._covered)
+
+    def _gather_wishes(self, head_lines: int, *, steady: bool) -> Wishes:
         scene = self.scene
-        counts = tuple(
-            len(column.cards) + len(column.unmanaged)
-            for column in scene.columns
-            if column.node is not None
-        )
         kept = self._held or (self.layout if steady and self.layout.columns else None)
-        wishes = Wishes(
+        return Wishes(
             self.pitch or (kept.pitch if kept else None),
             head_lines,
-            None if scene.filtered else scene.index(self._expanded) or 0,
+            None if scene.filtered else scene.index(self.expanded) or 0,
             None if kept is None else 0 if kept.has_rows else kept.bands[0].last,
         )
-        whole = self._size + Size(0, self._covered)
-        # The tray's line is set aside, or the first VM that stops could change the shape.
-        shape = choose_shape(whole - _TRAY, self._count_places(), wishes)
-        if scene.tray is not None:
-            whole -= _TRAY
-        wanted = (whole, counts, shape, self._covered)
-        if wanted != self._placed:
-            self._placed = wanted
-            layout, view = arrange_in(whole, counts, shape)
-            if not scene.filtered:
-                self._has_hidden_nodes = is_partial(layout, view)
-            self.layout, self.view = cover(layout, view, self._covered)
+
+    def _count_cards(self) -> list[int]:
+        nodes = (column for column in self.scene.columns if column.node is not None)
+        return [len(column.cards) + len(column.unmanaged) for column in nodes]
 
     def _count_places(self) -> tuple[int, ...]:
         """Count each node's cards as if no VM were hidden by the filter, and none had stopped."""
@@ -128,4 +179,5 @@ class BoardModel:
             if vm is not None and vm.node != migration.target:
                 cards[migration.target] += 1
         nodes = (column.node for column in self.scene.columns if column.node is not None)
-        return tuple(cards[node.name] + len(node.unmanaged_domains) for node in nodes)
+        places = (cards[node.name] + len(node.unmanaged_domains) for node in nodes)
+        return tuple(map(max, places, self._count_cards()))  # Gaps need places too.

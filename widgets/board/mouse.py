@@ -76,7 +76,9 @@ class Mouse:
         if self._controller.session.dragging or hit is None:
             return
         event.stop()
-        if hit.part is not Part.BODY:
+        cards = self._viewport().scene.columns[hit.column].cards
+        gaps = [index for index, card in enumerate(cards) if card.is_gap]
+        if hit.part is not Part.BODY and hit.card not in gaps:
             self._controller.go((hit.column, hit.card))
         elif (node := self._node_at(at)) is not None:
             self._controller.select(None, node)
@@ -89,6 +91,8 @@ class Mouse:
             self._board.capture_mouse()
             return self._controller.go((hit.column, hit.card))
         card = column.cards[hit.card] if hit.card is not None else None
+        if card is not None and card.is_gap:
+            return None
         if card is not None and card.arriving:
             return self._controller.select(card.vm.id, None)
         if card is not None:

@@ -157,5 +157,4 @@ def followed(scene: Scene, before: Selection, spot: Position | None) -> Position
         first = next((i for i, content in enumerate(scene.columns) if content.cards), 0)
         return first, ends(scene, first)[0]
     index = spot[1] if spot and before.vm is not None else None
-    last = ends(scene, column)[1]
-    return column, None if index is None or last is None else min(index, last)
+    return column, None if index is None else _nearest(scene, column, index)

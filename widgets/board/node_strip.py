@@ -17,7 +17,8 @@ from backends.analysis.health.problems import Grade
 from backends.model.cluster import Node, NodeState
 from widgets.base.lines import Background, Line, Span, StyleLookup
 from widgets.base.marks import GRADE_MARKS, NODE_MARKS, Tone, load_tone, resting_mark, verdict_mark
-from widgets.base.text import cut, escape_control, gauge
+from widgets.base.text import gauge
+from widgets.board.names import Names
 from widgets.board.scene import Column
 from widgets.board.targets import DragSession
 from widgets.board.viewport import Viewport
@@ -89,32 +90,34 @@ def _pieces(viewport: Viewport, session: DragSession) -> Iterator[_Piece]:
     cells = min(len(nodes), width) * each
     room = (width - cells) // 2 - 2
     before, after = viewport.beyond()
-    yield from _beyond(before, "↑", 1, room - len(_TITLE))
+    yield from _beyond(before, "↑", 1, room - len(_TITLE), viewport.scene.all_names)
     start = (width - cells) // 2
     if room >= len(_TITLE):
         yield _Piece(start - len(_TITLE), (_TITLE, Tone.MUTED))
     for number, column in enumerate(nodes[: cells // each]):
         span = _cell(column, session)
         yield _Piece(start + number * each, (span[0].center(each), span[1]), column.name, True)
-    ends = list(_beyond(after, "↓", 0, room))
+    ends = list(_beyond(after, "↓", 0, room, viewport.scene.all_names))
     taken = sum(cell_len(piece.span[0]) for piece in ends)
     for piece in ends:
         yield _Piece(width - 1 - taken + piece.x, piece.span, piece.node)
 
 
-def _beyond(columns: Sequence[Column], arrow: str, x: int, room: int) -> Iterator[_Piece]:
+def _beyond(
+    columns: Sequence[Column], arrow: str, x: int, room: int, names: Names
+) -> Iterator[_Piece]:
     """Names of hidden nodes: those in trouble first, then the nearest."""
     ranked = sorted(columns, key=lambda column: column.worst is not Grade.ERROR)
     chosen: list[Column] = []
     used = 6
     for column in ranked[:_MOST_NAMES]:
-        used += cell_len(_name(column)) + 1
+        used += cell_len(_name(column, names)) + 1
         if used <= room:
             chosen.append(column)
     if not columns or room < 1:
         return
     spans: list[tuple[Span, str | None]] = [
-        ((f"{_name(column)} ", Tone.BAD if column.worst is Grade.ERROR else Tone.STRONG),
+        ((f"{_name(column, names)} ", Tone.BAD if column.worst is Grade.ERROR else Tone.STRONG),
          column.name)
         for column in chosen
     ]  # fmt: skip
@@ -127,8 +130,8 @@ def _beyond(columns: Sequence[Column], arrow: str, x: int, room: int) -> Iterato
         x += cell_len(span[0])
 
 
-def _name(column: Column) -> str:
-    return cut(escape_control(column.name or ""), _LONGEST_NAME)
+def _name(column: Column, names: Names) -> str:
+    return names.shorten(column.name or "", _LONGEST_NAME)
 
 
 def _cell(column: Column, session: DragSession) -> Span:

@@ -9,6 +9,7 @@ from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import Tone, verdict_mark
 from widgets.base.text import escape_control
 from widgets.board.drag import Dragging
+from widgets.board.names import Names
 
 
 def drag_text(drag: Dragging) -> str:
@@ -16,10 +17,13 @@ def drag_text(drag: Dragging) -> str:
     return escape_control(drag.vms[0]) if len(drag.vms) == 1 else f"{len(drag.vms)} VMs"
 
 
-def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleLookup) -> Line:
+def paint_foot(
+    drag: Dragging, verdict: Verdict | None, width: int, names: Names, look: StyleLookup
+) -> Line:
     """What would go where and at what price, what was typed, and the keys."""
-    target = drag.target if drag.target is not None else "…"
-    left: list[Span] = [(f" {drag_text(drag)} → {target}", Tone.STRONG)]
+    vms = names.shorten(drag_text(drag), width // 5)
+    target = names.shorten(drag.target or "…", width // 6)
+    left: list[Span] = [(f" {vms} → {target}", Tone.STRONG)]
     if drag.typed:
         missing = "" if drag.target is not None else "  no such node"
         left.append((f"   {drag.typed}▏{missing}", Tone.STRONG))
@@ -38,8 +42,8 @@ def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleL
 def _hints(drag: Dragging) -> tuple[str, ...]:
     """The keys that work now, the longest wording first: the reason comes before them."""
     if drag.by_mouse:
-        return ("Release to drop  Esc back ",)
+        return "Release to drop  Esc back ", "Esc back "
     how = "Enter drops  Esc back "
     if drag.target is not None:
-        return f"Tab list  {how}", how
+        return f"Tab list  {how}", how, "Enter drops "
     return f"← → or type a node's name  Tab list  {how}", f"Tab list  {how}", how

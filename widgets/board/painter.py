@@ -189,7 +189,8 @@ class Painter:
         frame = self._frame(column)
         if line == region.height - 1:
             return frame.bottom(region.width, self._look)
-        row_number, part = divmod(line - layout.head_height, layout.pitch)
+        body_top = layout.body_top(column, self._shown.viewport.scroll.y)
+        row_number, part = divmod(region.y + line - body_top, layout.pitch)
         lanes = layout.lanes
         edge = frame.edge(self._look)
         body: Line = [edge]
@@ -212,19 +213,30 @@ class Painter:
             has_cursor = (chosen.node, chosen.domain) == (column.name, domain.name)
             return paint_unmanaged(domain, width, lines, self._look, has_cursor=has_cursor)
         card = column.cards[index]
-        ground = self._ground(card)
+        if card.is_gap:
+            return carried.paint_outline("", width, lines, self._look)
+        ground, names = self._ground(card), self._shown.viewport.scene.all_names
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
         is_held = card.vm.id in self._held and not card.arriving
         spare = width - layout.lane(layout.bands[0].last - 1, layout.lanes - 1)[1]
-        drawn = (width, lines, ground, marked, is_held, divided, spare)
+        drawn = (width, lines, ground, marked, is_held, divided, spare, names)
         known = self._cards.get(card.key)
         if known is not None and known[0] is card and known[1] == drawn:
             return known[2]
         if is_held:
-            painted = carried.paint_outline(card.vm.id, width, lines, self._look)
+            name = names.shorten(card.vm.id, width - len("╭╌  ╮"))
+            painted = carried.paint_outline(name, width, lines, self._look)
         else:
             painted = paint_card(
-                card, width, lines, self._look, ground, marked, divided=divided, spare=spare
+                card,
+                width,
+                lines,
+                self._look,
+                ground,
+                marked,
+                divided=divided,
+                spare=spare,
+                names=names,
             )
         self._cards[card.key] = card, drawn, painted
         return painted
@@ -244,7 +256,14 @@ class Painter:
         on_head = self._is_selected(column) and chosen.vm is None and chosen.domain is None
         expanded, filtered = viewport.layout.columns[column].height > 1, viewport.scene.filtered
         header = Header(
-            content, frame, on_head, offer, filtered, is_dense=viewport.layout.pitch == 1
+            content,
+            frame,
+            on_head,
+            offer,
+            filtered,
+            is_dense=viewport.layout.pitch == 1,
+            names=viewport.scene.all_names,
+            hidden=viewport.count_hidden(column),
         )
         token = (header, width, lines, expanded, self._name_cells)
         known = self._heads.get(column)
@@ -284,12 +303,15 @@ class Painter:
         if shown.viewport.partial:
             above.append((Region(0, view.height, view.width, 1), self._overview_line(shown)))
         if (tray := shown.viewport.scene.tray) is not None:
-            line = paint_tray(tray, view.width, shown.selection, self._look)
+            line = paint_tray(
+                tray, view.width, shown.selection, shown.viewport.scene.all_names, self._look
+            )
             above.append((Region(0, shown.viewport.tray_y, view.width, 1), line))
         if session.dragging is None:
             return above
         verdict = session.verdicts.get(session.target or "")
-        foot = paint_foot(session.dragging, verdict, view.width, self._look)
+        names = shown.viewport.scene.all_names
+        foot = paint_foot(session.dragging, verdict, view.width, names, self._look)
         above += self._slot_and_card(shown)
         above += shown.ranking.painted(self._look) if shown.ranking is not None else ()
         above.append((Region(0, view.height - 1, view.width, 1), foot))
@@ -305,7 +327,14 @@ class Painter:
                 self._pushed = slot, list(self._push_down(slot))
             yield from self._pushed[1]
             filled = carried.is_in_slot(slot, card, viewport, hand)
-            lines = carried.paint_slot(session, node, slot.region.width, self._look, filled=filled)
+            lines = carried.paint_slot(
+                session,
+                node,
+                slot.region.width,
+                viewport.scene.all_names,
+                self._look,
+                filled=filled,
+            )
             yield from _placed(slot.region, lines)
             card, offer = None if filled else card, session.offer(node)
         if card is not None:

@@ -27,6 +27,7 @@ from backends.model.text import moment_text
 from widgets.base.facts import completed_text
 from widgets.base.filter import Term, list_words, matches, parse_filter
 from widgets.base.text import natural_order
+from widgets.board.names import NO_NAMES, Names
 from widgets.board.trends import Trend
 
 CardKey: TypeAlias = tuple[str, bool]
@@ -49,6 +50,12 @@ class Card(Struct, frozen=True):
     """When its guest was restarted, if the operator has not seen that yet; epoch seconds."""
     queued_for: str | None = None
     """The node that it will move to, if its move waits in the queue."""
+
+    @property
+    def is_gap(self) -> bool:
+        """Whether it only keeps the place of a VM that has left. Like the card of an arrival, it
+        is neither counted nor selected."""
+        return self.arriving and self.migration is None
 
     @property
     def key(self) -> CardKey:
@@ -288,6 +295,7 @@ class Scene(Struct, frozen=True):
     columns: tuple[Column, ...] = ()
     filtered: bool = False
     stale: bool = False
+    all_names: Names = NO_NAMES
 
     def index(self, node: str | None) -> int | None:
         """The column of a node; of `None`, of the VMs that run nowhere."""
@@ -382,6 +390,25 @@ def _filter_domains(node: Node, terms: list[Term]) -> tuple[UnmanagedDomain, ...
 def put_matches_first(scene: Scene) -> Scene:
     """Move the nodes that have cards to the front. The others stay, as targets of a drag."""
     columns = sorted(scene.columns, key=lambda column: (column.node is None, not column.cards))
+    return replace(scene, columns=tuple(columns))
+
+
+def keep_places(scene: Scene, before: Scene, pointed_at: str | None) -> Scene:
+    """Leave the cards in the order that they had, with new ones at the end. On the node that is
+    pointed at, a card that has gone leaves a gap."""
+    earlier = {column.name: column.cards for column in before.columns if column.node is not None}
+    columns = []
+    for column in scene.columns:
+        unplaced = {card.vm.id: card for card in column.cards}
+        cards = []
+        for card in earlier.get(column.name, ()):
+            if card.vm.id in unplaced:
+                cards.append(unplaced.pop(card.vm.id))
+            elif column.name == pointed_at:
+                cards.append(Card(card.vm, arriving=True))
+        while cards and cards[-1].is_gap:
+            cards.pop()
+        columns.append(replace(column, cards=(*cards, *unplaced.values())))
     return replace(scene, columns=tuple(columns))
 
 

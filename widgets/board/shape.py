@@ -15,13 +15,16 @@ from textual.geometry import Size
 from backends.model.replace import replace
 
 MIN_COLUMN = 25
-NARROW_COLUMN = 22
+NARROW_COLUMN = 19
 """Width down to which all nodes stand side by side if several bands are too tall."""
 NARROWEST = 15
 """Width down to which columns stay in their band when something else takes room."""
 MIN_LANE = 25
 WIDE_LANE = 36
 GAP = 1
+_LOW = 24
+"""Height below which tasks would cover a second band, or half of the cards."""
+_TASK_LINES = 6
 _FRAME_LINES = 3
 """The title, the rule and the bottom of a column."""
 
@@ -80,10 +83,13 @@ def choose_shape(room: Size, places: tuple[int, ...], wishes: Wishes) -> Shape:
     if kept and kept <= _count_columns(room, NARROWEST):
         return _choose_columns(room, places, wishes, kept)
     bands = -(-nodes // _count_columns(room, MIN_COLUMN))
+    fits_one_band = nodes <= _count_columns(room, NARROW_COLUMN)
+    if bands > 1 and fits_one_band and room.height < _LOW:
+        return _choose_columns(room - Size(0, _TASK_LINES), places, wishes, nodes)
     grid = _choose_columns(room, places, wishes, -(-nodes // bands))
     if grid.height <= room.height:
         return grid
-    if nodes <= _count_columns(room, NARROW_COLUMN):
+    if fits_one_band:
         # A single band may scroll, because its headers stay in sight.
         return _choose_columns(room, places, wishes, nodes)
     return _choose_rows(room, places, wishes)

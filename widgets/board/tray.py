@@ -11,7 +11,7 @@ from backends.model.cluster import VMState
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import VM_MARKS, Tone, badges, last_known, state_mark
 from widgets.base.selection import Selection
-from widgets.base.text import cut, escape_control
+from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card, Column
 
 _TITLE = " not running "
@@ -38,16 +38,18 @@ def _pages(tray: Column, width: int) -> Iterator[dict[int, range]]:
     yield page
 
 
-def _text(card: Card) -> Span:
+def _text(card: Card, names: Names = NO_NAMES) -> Span:
     vm = card.vm
     mark = state_mark(vm)
     mark = last_known(mark) if card.stale else mark
     word = "" if mark is VM_MARKS[VMState.STOPPED] else f" {mark.word}"
     signs = "".join(f" {badge.glyph}" for badge in badges(vm, card.mobility))
-    return f"{mark.glyph} {cut(escape_control(vm.id), _LONGEST_NAME)}{word}{signs} ", mark.tone
+    return f"{mark.glyph} {names.shorten(vm.id, _LONGEST_NAME)}{word}{signs} ", mark.tone
 
 
-def paint_tray(tray: Column, width: int, selection: Selection, look: StyleLookup) -> Line:
+def paint_tray(
+    tray: Column, width: int, selection: Selection, names: Names, look: StyleLookup
+) -> Line:
     line, x = row(len(_TITLE), [(_TITLE, Tone.MUTED)], look=look), len(_TITLE)
     visible = places(tray, width, selection.vm)
     for index, cells in visible.items():
@@ -56,7 +58,7 @@ def paint_tray(tray: Column, width: int, selection: Selection, look: StyleLookup
         ground = Background.CURSOR if selected else Background.PLAIN
         ground = Background.ALARM if is_down(card.vm) or card.vm.found_on else ground
         edge = "◉" if card.vm.id in selection.marked else "▌" if selected else " "
-        line += row(len(cells), [(edge, Tone.ACCENT), _text(card)], look=look, ground=ground)
+        line += row(len(cells), [(edge, Tone.ACCENT), _text(card, names)], look=look, ground=ground)
         x = cells.stop
     hidden = len(tray.cards) - len(visible)
     return line + row(width - x, [(f" +{hidden}" if hidden else "", Tone.MUTED)], look=look)

@@ -62,11 +62,24 @@ class Viewport(Struct, frozen=True):
         """The indexes of a column's visible cards."""
         top, height = self.scroll.y, self.view.height
         lanes, pitch = self.layout.lanes, self.layout.pitch
-        body = self.layout.columns[column].y + self.layout.head_height
-        first = max(0, (top - body) // pitch)
+        body = self.layout.body_top(column, top)
+        below_head = top + self.place(column, None).bottom
+        first = max(0, (max(top, below_head) - body - self.layout.card_lines) // pitch + 1)
         last = max(0, -(-(top + height - body) // pitch))
         count = self.layout.counts[column]
         return range(min(count, first * lanes), min(count, last * lanes))
+
+    def count_hidden(self, column: int) -> tuple[int, int]:
+        """How many of a node's cards are out of sight, above and below."""
+        content, seen = self.scene.columns[column], self.cards(column)
+        is_card = [not card.is_gap for card in content.cards] + [True] * len(content.unmanaged)
+        return sum(is_card[: seen.start]), sum(is_card[seen.stop :])
+
+    def has_place(self, column: int, card: int | None) -> bool:
+        """Whether scrolling can show this card. Its row may be folded, or full."""
+        if card is None or column >= len(self.layout.counts):
+            return True
+        return card < self.layout.counts[column]
 
     def place(self, column: int, card: int | None) -> Region:
         """The region of a card or header in the view, visible or not."""
@@ -74,7 +87,7 @@ class Viewport(Struct, frozen=True):
             cells = self._tray_places().get(card or 0, range(0))
             return Region(cells.start, self.tray_y, len(cells), 1)
         if card is not None:
-            return self.layout.card(column, card).translate(-self.scroll)
+            return self.layout.card(column, card, self.scroll.y).translate(-self.scroll)
         region = self.layout.columns[column]
         top = self.layout.head_top(self.layout.band_of(column), self.scroll.y)
         head = Region(region.x, top, region.width, self.layout.head_height)

@@ -59,7 +59,7 @@ async def test_details_leave_as_many_columns_as_could_be_read(journal: Journal) 
         await operator.until_sees("vCPUs")
         after = operator.board.viewport
         assert after.heads() == before.heads()
-        assert after.layout.columns[0].width == before.layout.columns[0].width
+        assert after.layout.columns[-1].width == before.layout.columns[-1].width
 
 
 async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
@@ -116,3 +116,37 @@ async def test_columns_of_unequal_width_show_the_same_facts(journal) -> None:
             await operator.pilot.pause()
             y = operator.board.region.y + operator.board.viewport.place(0, 0).y
             assert operator.lines()[y + 1].count("vCPU") in (0, 4)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "vms", "size", "pointed_at"),
+    [
+        (4, 24, (80, 24), 0),
+        (4, 24, (80, 24), 1),
+        (5, 15, (80, 24), 2),
+        (8, 24, (80, 24), 1),
+        (4, 24, (120, 32), 3),
+    ],
+)
+async def test_no_card_leaves_the_pointer_during_an_evacuation(
+    journal, nodes, vms, size, pointed_at
+) -> None:
+    async with at_the_app(SimulatedBackend(nodes, vms, 1, 0, "calm"), journal, size) as operator:
+        board, runner = operator.board, operator.controller.runner
+
+        def locate_cards():
+            cards = enumerate(board.viewport.scene.columns[pointed_at].cards)
+            return {card.vm.id: board.viewport.place(pointed_at, at) for at, card in cards}
+
+        def check_and_see_end() -> bool:
+            now = locate_cards()
+            assert all(now[vm] == place for vm, place in before.items() if vm in now)
+            return not runner.under_way
+
+        before = locate_cards()
+        await operator.pilot.hover(board, board.viewport.place(pointed_at, 0).offset)
+        await operator.press("e")
+        await operator.until_sees("d Details")
+        await operator.press("enter")
+        await operator.until(lambda: bool(board.cluster.migrations), "migrating", step_s=1)
+        await operator.until(check_and_see_end, "evacuated", step_s=2)

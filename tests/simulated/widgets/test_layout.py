@@ -85,7 +85,7 @@ def test_a_head_stays_in_sight_while_its_band_is(
     assert band is not None
     top = layout.head_top(band, scroll)
     assert band.top <= top <= band.top + band.height - layout.head_height
-    if band.top + band.height - scroll > layout.head_height:
+    if band.top + band.height - scroll > layout.head_height + layout.card_lines:
         assert top == scroll
         hit = layout.at(layout.columns[band.first].x + 1, scroll, scroll)
         assert hit is not None
@@ -118,8 +118,8 @@ def test_selecting_a_visible_card_moves_nothing(width, height, counts, data) -> 
 
 
 def test_all_rows_are_expanded_if_they_fit() -> None:
-    layout = lay_out(80, 19, [6] * 4, Wishes(expanded=0))
-    assert layout.has_rows and layout.counts == (6,) * 4 and layout.height <= 19
+    layout = lay_out(80, 20, [6] * 5, Wishes(expanded=0))
+    assert layout.has_rows and layout.counts == (6,) * 5 and layout.height <= 20
 
 
 def test_a_few_cards_stand_below_each_other_however_wide_their_node_is() -> None:
