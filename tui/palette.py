@@ -8,9 +8,20 @@ from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple, Protocol, runtime_checkable
 
-from textual.await_complete import AwaitComplete
-from textual.command import CommandPalette, DiscoveryHit, Hit, Hits, Provider
+from textual.app import ComposeResult
+from textual.command import (
+    CommandInput,
+    CommandList,
+    CommandPalette,
+    DiscoveryHit,
+    Hit,
+    Hits,
+    Provider,
+    SearchIcon,
+)
+from textual.containers import Horizontal, Vertical
 from textual.content import Content
+from textual.widgets import LoadingIndicator
 
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
@@ -20,6 +31,8 @@ from tui.action import ActionSpec
 from tui.actions.power import START_CLUSTER, is_running
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.registry import SPECS
+from tui.dialogs.choices import Choices
+from tui.dialogs.screen import StackedScreen
 from tui.screens.main import MainScreen
 from tui.session.guests import ADDRESS
 from tui.synonyms import words_for_label
@@ -325,10 +338,19 @@ def _group_by_label(
     return possible or {spec.label: frozenset(labels)}
 
 
-class Palette(CommandPalette):
+class _Results(CommandList, Choices, can_focus=False):
+    pass
+
+
+class Palette(CommandPalette, StackedScreen[None]):
     """Textual's own closes once for each click beside it, and so would close the board too."""
 
-    def dismiss(self, result: None = None) -> AwaitComplete:
-        if self not in self.app.screen_stack:
-            return AwaitComplete()
-        return super().dismiss(result)
+    def compose(self) -> ComposeResult:
+        """Textual's widgets, but for the list."""
+        with Vertical(id="--container"):
+            with Horizontal(id="--input"):
+                yield SearchIcon()
+                yield CommandInput(placeholder="Search for commands…", select_on_focus=False)
+            with Vertical(id="--results"):
+                yield _Results()
+                yield LoadingIndicator()

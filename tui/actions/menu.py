@@ -19,6 +19,7 @@ from backends.model.cluster import Cluster
 from backends.model.keys import own_key
 from tui.action import Action, ActionSpec
 from tui.actions.registry import SPECS
+from tui.dialogs.choices import Choices
 from tui.dialogs.modal import Modal
 from widgets.base.content import styled
 from widgets.base.keymap import bound_key
@@ -59,7 +60,7 @@ class ActionMenu(Modal[str]):
             dialog.border_title = Content(escape_control(what))
             with VerticalScroll(can_focus=False), Horizontal():
                 for subject, specs in self._groups().items():
-                    options = OptionList(*self._options(specs))
+                    options = Choices(*self._options(specs))
                     options.border_title = Content(escape_control(subject))
                     yield options
             yield Static(id="about")

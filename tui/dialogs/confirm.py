@@ -110,7 +110,7 @@ class ConfirmDialog(Modal[Then]):
         ),
         Binding(
             "d,ctrl+d",
-            "details",
+            "toggle_details",
             "Details",
             id="proposal.details",
             tooltip="Steps, all commands and risks",
@@ -217,7 +217,8 @@ class ConfirmDialog(Modal[Then]):
         """Show a new proposal. If an equal one has just been confirmed, close the dialog
         instead."""
         before, self._proposal = self._proposal, event.proposal
-        pending, self._pending = self._pending, None
+        pending = self._pending if self.is_active else None  # A covered dialog asks again.
+        self._pending = None
         if pending is not None and before == event.proposal:
             # The plan is still the one that was confirmed. Run its new copy, for the current CIB.
             answers = (event.proposal.enter, event.proposal.typed)
@@ -336,7 +337,8 @@ class ConfirmDialog(Modal[Then]):
             await place.mount_all(
                 _Checkbox(partial(self._turn_nth, n)) for n in range(len(switches))
             )
-        for box, switch, is_shown in zip(place.query(_Checkbox), switches, shown, strict=True):
+        # A dialog that is closing mounts nothing.
+        for box, switch, is_shown in zip(place.query(_Checkbox), switches, shown, strict=False):
             box.display = is_shown
             head = f"[{'x' if switch.on else ' '}] {self._key_label(switch.key):<2} "
             box.update(styled(head, Tone.STRONG) + styled(switch.text))
@@ -421,9 +423,9 @@ class ConfirmDialog(Modal[Then]):
             self.query_one(VerticalScroll).scroll_home(animate=False)
 
     @on(Button.Pressed, "#details")
-    async def action_details(self) -> None:
+    def action_toggle_details(self) -> None:
         self._shows_details = not self._shows_details
-        await self._show_answer()
+        self.call_later(self._show_answer)  # A key acts in the app's task, beside `_made`.
 
     def _switches(self) -> tuple[Switch, ...]:
         return () if self._proposal is None or self._read_only else self._proposal.switches
@@ -440,7 +442,7 @@ class ConfirmDialog(Modal[Then]):
         if self._take_table_key(key.key):
             return True
         if key.key == "ctrl+d":
-            self.call_later(self.action_details)
+            self.action_toggle_details()
             return True
         if key.key == "enter" and self._is_too_early(key):
             self.query_one("#early").display = True
@@ -534,7 +536,8 @@ class ConfirmDialog(Modal[Then]):
             super().action_scroll(lines)
 
     def _turn_nth(self, number: int) -> None:
-        self._turn(self._switches()[number])
+        if number < len(switches := self._switches()):  # The plan may just have been replaced.
+            self._turn(switches[number])
 
     def _turn(self, switch: Switch) -> None:
         """Toggle a switch, or ask for its value, and plan again."""

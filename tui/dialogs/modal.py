@@ -10,12 +10,14 @@ from textual.containers import VerticalScroll
 from textual.events import Key
 from textual.screen import ModalScreen
 
+from tui.dialogs.screen import StackedScreen
+
 T = TypeVar("T")
 
 _HEIGHTS = [(0, "-short"), (30, "-tall")]
 
 
-class Modal(ModalScreen[T]):
+class Modal(ModalScreen[T], StackedScreen[T]):
     """Its body is a `VerticalScroll`. The arrow keys scroll it, whatever has the focus."""
 
     CSS_PATH = str(Path(__file__).with_name("modal.tcss"))

@@ -15,6 +15,7 @@ from textual.widgets.option_list import Option
 from textual.worker import Worker
 
 from backends.model.errors import VmferryError
+from tui.dialogs.choices import Choices
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.modal import Modal
 from tui.dialogs.notice import error_content
@@ -44,7 +45,7 @@ class TargetDialog(Modal[None]):
         with Vertical(id="dialog") as dialog, VerticalScroll(can_focus=False):
             dialog.border_title = Content(escape_control(self._heading))
             yield Static("Asking the cluster's scheduler what would happen …", id="asking")
-            yield OptionList(compact=True)
+            yield Choices(compact=True)
 
     def on_mount(self) -> None:
         self._fill()

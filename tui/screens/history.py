@@ -45,7 +45,7 @@ class HistoryNavigator:
             self._come_home()
         elif wanted.at is None and not wanted.towards:
             if isinstance(self._app.screen, MainScreen) and wanted.chosen.anything:
-                self._app.screen.go_to(wanted.chosen)
+                self._app.screen.call_later(self._app.screen.go_to, wanted.chosen)
         else:
             self._app.run_worker(self._go(wanted), group=GROUP, exclusive=True, exit_on_error=False)
 
@@ -63,7 +63,7 @@ class HistoryNavigator:
     async def _go(self, wanted: HistoryRequested) -> None:
         try:
             if self._past is None:
-                await self._show(await self._begin(wanted))
+                self._show(await self._begin(wanted))
             elif wanted.at is not None:
                 await self._past.go(wanted.at)
             elif not await self._past.step(wanted.towards):
@@ -90,15 +90,15 @@ class HistoryNavigator:
         await past.open()
         return past
 
-    async def _show(self, past: PastBackend) -> None:
+    def _show(self, past: PastBackend) -> None:
         self._past = past
         self._app.clear_notifications()  # they are about the present
         self._screen = MainScreen(past, self._journal, self._title, lambda: past.at)
         self._screen.show_cluster(past.cluster)
-        await self._app.push_screen(self._screen)
+        self._app.push_screen(self._screen)
         history = self._screen.controller.session_history
-        history.read()
-        history.explain_all()  # the user may step to any event, and then sees its cause
+        self._screen.call_later(history.read)
+        self._screen.call_later(history.explain_all)  # The user may step to any event.
 
     def _come_home(self) -> None:
         past, screen = self._past, self._screen

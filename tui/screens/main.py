@@ -14,7 +14,6 @@ from textual.containers import Container, VerticalScroll
 from textual.content import Content
 from textual.geometry import Offset
 from textual.reactive import var
-from textual.screen import Screen
 from textual.timer import Timer
 from textual.worker import Worker, WorkerState
 
@@ -32,6 +31,7 @@ from tui.actions.power import SHUT_DOWN_CLUSTER
 from tui.actions.reboot import ROLLING_REBOOT
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
+from tui.dialogs.screen import StackedScreen
 from tui.screens.controller import Controller
 from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.switcher import ViewSwitcher
@@ -80,7 +80,7 @@ class Middle(Container):
         return not self.styles.border
 
 
-class MainScreen(Screen[None]):
+class MainScreen(StackedScreen[None]):
     """Draws the current view, and gives keys and messages to the controller."""
 
     BLANK = True  # its widgets cover it, so Textual need not render it with every update
@@ -190,7 +190,7 @@ class MainScreen(Screen[None]):
     def _draw(self, *, only_numbers: bool = False) -> None:
         """Update everything visible; nothing before the screen is built, and while closing."""
         newest = self.controller.session_events.newest
-        if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
+        if self.paused or newest is None or not self.board.is_mounted or self.is_closed:
             return
         is_judged = only_numbers or newest is self._shown
         self._shown = newest
@@ -384,6 +384,8 @@ class MainScreen(Screen[None]):
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Disable keys for a VM or a node where none is selected."""
+        if not super().check_action(action, parameters):
+            return False
         if action == "start" and parameters:
             chosen = self.controller.target(str(parameters[0]), self.cluster, self.selection)
             return SPECS[str(parameters[0])].subject(chosen) is not None
@@ -525,7 +527,7 @@ class MainScreen(Screen[None]):
     @on(Worker.StateChanged)
     def _worker_changed(self, event: Worker.StateChanged) -> None:
         report_worker_error(self.app, event)
-        if event.state is WorkerState.SUCCESS and self.app.is_running:
+        if event.state is WorkerState.SUCCESS and not self.is_closed:
             self._draw_keys()  # its result may make an action possible
         if event.worker.group == doctor.GROUP and event.state is WorkerState.ERROR:
             self.controller.doctor.ended_by_a_bug()

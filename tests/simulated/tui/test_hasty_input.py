@@ -1,0 +1,83 @@
+"""Input that arrives while a screen opens or closes. A fault is raised when the app ends."""
+
+from __future__ import annotations
+
+import pytest
+from textual.content import Content
+from textual.events import Click
+from textual.widgets import Button, OptionList
+
+from support.app_operator import BARS, at_the_app
+from support.random_input.terminal import RIGHT, click, key, mouse, pass_turns, resize, send
+from tui.dialogs.notice import Dialog
+
+
+async def test_a_double_click_closes_only_its_dialog(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press("e")
+        await operator.until_sees("d Details")
+        cancel = operator.app.screen.query_one("#cancel", Button)
+        cancel.press()
+        cancel.press()
+        await operator.pilot.pause()
+        assert operator.app.screen_stack == [operator.main]
+
+
+async def test_a_covered_dialog_does_not_close_the_one_above(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        below, above = Dialog("below", Content()), Dialog("above", Content())
+        await operator.app.push_screen(below)
+        below.query_one(Button).press()
+        await operator.app.push_screen(above)
+        await operator.pilot.pause()
+        assert operator.app.screen is above
+
+
+async def test_the_boards_details_are_not_those_of_a_plan_that_opens(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.main.action_start("evacuate")
+        await operator.board.run_action("screen.details")
+        await operator.until_sees("d Details")
+        assert not operator.sees("crm_standby")
+
+
+async def test_a_key_does_not_act_on_a_screen_without_widgets(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.app.push_screen(Dialog("new", Content()))
+        assert not await operator.app.run_action("screen.scroll(1)")
+
+
+async def test_a_dialog_closes_before_it_was_drawn(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        for turns in range(0, 40, 4):
+            operator.app.push_screen(Dialog("new", Content()))
+            await pass_turns(turns)
+            operator.app.pop_screen()
+            await operator.pilot.pause()
+        assert operator.app.return_code is None
+
+
+async def test_a_menu_opens_while_the_app_quits(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        send(operator.app, key("q"), *click(operator.at("web1", below=BARS), RIGHT))
+        await operator.pilot.pause()
+    assert operator.app.return_code == 0
+
+
+@pytest.mark.parametrize("opener", [":", "."])
+async def test_paging_through_a_list_that_has_no_room(backend, journal, opener):
+    async with at_the_app(backend, journal) as operator:
+        send(operator.app, resize(2, 2))
+        await operator.press(opener, "pagedown", "pagedown", "pageup")
+        assert operator.app.screen.is_modal
+
+
+async def test_a_click_on_a_command_that_has_just_left_the_palette(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press(":", *"theme")
+        await operator.until_sees("Theme: ")
+        palette, at = operator.app.screen, operator.at("Theme: ")
+        await operator.app.on_event(mouse(Click, at))
+        palette.query_one(OptionList).clear_options()
+        await operator.pilot.pause()
+        assert operator.app.screen is palette

@@ -1,0 +1,40 @@
+"""A screen that copes with input that comes faster than screens open and close."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from textual import events
+from textual.await_complete import AwaitComplete
+from textual.screen import Screen
+
+T = TypeVar("T")
+
+
+class StackedScreen(Screen[T]):
+    """Textual gives keys and actions to the top screen, even before it has its widgets. A screen
+    that was closed or covered still gets the messages that were on their way."""
+
+    @property
+    def is_closed(self) -> bool:
+        is_quitting = self.app.return_code is not None or not self.app.is_running
+        return is_quitting or self not in self.app.screen_stack
+
+    async def on_event(self, event: events.Event) -> None:
+        """If it was closed while it was being built, it has no widgets to set up. A late key would
+        act on the screen below."""
+        if isinstance(event, events.Mount | events.InputEvent) and self.is_closed:
+            return
+        await super().on_event(event)
+
+    def dismiss(self, result: T | None = None) -> AwaitComplete:
+        """Textual would close whichever screen is on top."""
+        return super().dismiss(result) if self.is_active else AwaitComplete()
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
+        return self.is_mounted
+
+    def call_after_refresh(self, callback: Callable[..., Any], *args: Any, **kwargs: Any) -> bool:
+        """Textual leaves the call to the top screen, which may outlive this one."""
+        return super().call_after_refresh(lambda: self.is_closed or callback(*args, **kwargs))
