@@ -20,8 +20,6 @@ _BESIDE_TOAST = 13
 """The lines for the status, the tasks, and a notice's title and padding."""
 _ERROR_S = 40.0
 """How long an error is shown, in seconds."""
-_DONE, _PARTLY = "Done", ("Partly done", "Partly undone")
-"""Notices with these titles are shown in the message line, where they cover no card."""
 Severity = Literal["information", "warning", "error"]
 T = TypeVar("T")
 
@@ -49,6 +47,9 @@ class UserInterface(Protocol):
 
     def show_error(self, heading: str, text: Content) -> None:
         """Show what went wrong, in a notice that takes no keys."""
+
+    def show_result(self, text: str, *, is_whole: bool = True) -> None:
+        """Show the last line of an action. `is_whole`: it has reached its goal."""
 
     def notify(
         self,
@@ -113,6 +114,9 @@ class ScreenInterface:
             markup=False,
         )
 
+    def show_result(self, text: str, *, is_whole: bool = True) -> None:
+        self._screen.post_message(Finished(escape_control(text), is_whole))
+
     def _open(self, dialog: Screen[T], then: Callable[[T | None], None] | None = None) -> None:
         if self._screen.app.is_running:  # a worker may end while the app is closing
             self._screen.app.push_screen(dialog, then)
@@ -126,11 +130,7 @@ class ScreenInterface:
         timeout_s: float | None = None,
     ) -> None:
         text = "\n".join(map(escape_control, text.split("\n")))
-        if title == _DONE:
-            self._screen.post_message(Finished(text))
-        elif title in _PARTLY:
-            self._screen.post_message(Finished(f"{title}: {text}", is_whole=False))
-        elif not title and severity != "error":
+        if not title and severity != "error":
             self._screen.post_message(Notice(text, severity == "warning", timeout_s))
         else:
             self._screen.notify(

@@ -272,6 +272,10 @@ class Verdict(Struct, frozen=True):
     """The ids of the bans from `node`, which the move removes."""
     busy: tuple[str, ...] = ()
     """Those of `expected_failures` that only have to wait for a job, such as a backup."""
+    shortages: tuple[str, ...] = ()
+    """Those of `reasons` that say how much memory `node` lacks."""
+    used_after_bytes: int | None = None
+    """The used memory of `node` after this move and the pending ones, if those were counted."""
 
     @property
     def title(self) -> str:

@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager
 
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.power import POWER_RUNS
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.feasibility import confirm_facts
@@ -20,7 +19,6 @@ from backends.operations.sending.run import Run
 from backends.operations.supervising.closing import ClosingCheck
 from backends.operations.supervising.lifecycle import protect_permanently, supervise
 from backends.operations.supervising.supervisor import start_operation
-from backends.operations.workflows.power.journal import DOING
 
 
 async def run_proposal(proposal: AnyProposal, consent: Consent, report: ProgressCallback) -> None:
@@ -104,7 +102,7 @@ def _update_result(result: Progress, cluster: Cluster) -> Progress:
 async def _announce_power_run(proposal: AnyProposal) -> AsyncIterator[None]:
     """Let every vmferry see that a shutdown or a start of the cluster is still running."""
     backend = proposal.context.backend
-    name = next((name for name in POWER_RUNS if DOING[name] == proposal.doing), None)
+    name = proposal.traits.power_run
     if name is None or backend.writer is None:
         yield
         return

@@ -84,6 +84,9 @@ class RecordingUI:
     def show_error(self, heading: str, text: Content) -> None:
         self.alarms.append(f"{heading}: {text.plain}")
 
+    def show_result(self, text: str, *, is_whole: bool = True) -> None:
+        self.said.append(text)
+
     def notify(
         self,
         text: str,

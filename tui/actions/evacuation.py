@@ -8,6 +8,7 @@ from __future__ import annotations
 from functools import partial
 
 from backends.model.cluster import Cluster
+from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Proposal
 from backends.operations.workflows.evacuation.plan import (
@@ -89,7 +90,7 @@ class EvacuateAction:
 
     def _evacuate(self, proposal: Proposal[EvacuationPlan]) -> None:
         if reason := self._queue.objection(alone=True):
-            self._runner.warn(reason)
+            self._runner.refuse(proposal, Refused(reason))
             return
         vms = tuple(each.vm for each in proposal.plan.vms)
         action = replace(running_action(proposal), vms=vms, node=proposal.name, whole_node=True)

@@ -47,8 +47,8 @@ class FixAction:
 
     def _fix(self, proposal: Proposal[Fixes]) -> None:
         vms = tuple(dict.fromkeys(fix.vm for fix in proposal.plan.fixes))
-        ended = "Done" if proposal.plan.when is When.NOW else "Waiting"
-        action = replace(running_action(proposal), vms=vms, ended=ended)
+        is_deferred = proposal.plan.when is not When.NOW
+        action = replace(running_action(proposal), vms=vms, is_deferred=is_deferred)
         self._runner.start(proposal, self._doctor.examine, action)
 
     # Fixes that wait for a stop

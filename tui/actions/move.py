@@ -10,13 +10,15 @@ from typing import Protocol
 
 from backends.analysis.constraints import find_preference
 from backends.analysis.moves.balance import best_target
-from backends.analysis.moves.verdict import deciding_state
+from backends.analysis.moves.pending import expect_memory
+from backends.analysis.moves.verdict import count_pending, deciding_state
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
 from backends.model.keys import own_key
 from backends.model.migration import Estimate
-from backends.model.plan import Verdict
+from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.measurements import estimate_migrations
 from backends.operations.checks.on_fail_block import protections
@@ -28,6 +30,7 @@ from tui.dialogs.content import (
     Choices,
     Confirmation,
     Switch,
+    refused,
 )
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
@@ -84,6 +87,8 @@ class MoveAction:
         self._health_monitor = health_monitor
         self._verdicts: Mapping[str, Verdict] = {}
         """The scheduler's verdicts for the dragged VMs, by node."""
+        self._shown: Mapping[str, Verdict] = {}
+        """The same with the doctor's findings, and with what is under way."""
         self._dragged: tuple[str, ...] = ()
         self._judged_state: object = None
         """The state that the verdicts were made for; `None` while they are being asked for."""
@@ -95,7 +100,9 @@ class MoveAction:
         return True
 
     def objection(self, chosen: Selection) -> str | None:
-        return None if chosen.marked or self._runner.selected_vm(chosen) else NO_VM
+        if not (chosen.marked or self._runner.selected_vm(chosen)):
+            return NO_VM
+        return self._queue.objection()
 
     def begin(self, chosen: Selection) -> None:
         vm = self._runner.vm_or_warn(Selection(vm=chosen.to_take()))
@@ -106,6 +113,8 @@ class MoveAction:
         """Ask the scheduler for verdicts, and examine the cluster again if the doctor's report is
         old."""
         self._dragged, self._verdicts = vms, {}
+        self._shown = {}
+        self.show_verdicts()
         self._request_verdicts()
         self._doctor.examine_when_old()
 
@@ -121,6 +130,7 @@ class MoveAction:
             return
         if self._judged_state != deciding_state(cluster):
             self._request_verdicts()
+        self.show_verdicts()  # The queue changes without a trace in the cluster.
 
     def put_back(self) -> None:
         """Stop asking for verdicts."""
@@ -131,6 +141,8 @@ class MoveAction:
         """Forecast the copies to this node, once its verdict says that there would be any."""
         self._target = node
         verdict = self._verdicts.get(node or "")
+        if self._queue.objection_to_move(self._dragged):
+            return
         if verdict is not None and verdict.kind.is_live and not verdict.reboots:
             self._runner.ui.run_in_background("estimate", partial(self._estimate, verdict))
 
@@ -173,13 +185,24 @@ class MoveAction:
         self._judged_state = state
 
     def show_verdicts(self) -> None:
-        """Show the verdicts for the dragged VMs, adjusted by the doctor's findings."""
-        cluster = self._runner.backend.cluster
-        if not self._verdicts:
+        """Show the verdicts for the dragged VMs, given what is under way and what the doctor has
+        found."""
+        cluster, pending = self._runner.backend.cluster, self._queue.pending
+        if not self._dragged:
             return
-        verdicts = {node: self._doctor.adjust(each) for node, each in self._verdicts.items()}
-        complete = verdicts.keys() >= {node.name for node in cluster.nodes}
-        self._board.show_verdicts(verdicts, best_target(cluster, verdicts) if complete else None)
+        objection = self._queue.objection_to_move(self._dragged)
+        verdicts = {}
+        for node in (each.name for each in cluster.nodes):
+            if objection:
+                verdicts[node] = Verdict(self._dragged, node, VerdictKind.REFUSED, (objection,))
+            elif verdict := self._verdicts.get(node):
+                verdicts[node] = self._doctor.adjust(count_pending(cluster, pending, verdict))
+        if verdicts == self._shown:
+            return
+        self._shown = verdicts
+        is_complete = len(verdicts) == len(cluster.nodes)
+        best = best_target(expect_memory(cluster, pending), verdicts) if is_complete else None
+        self._board.show_verdicts(verdicts, best)
 
     def dropped(self, vms: tuple[str, ...], node: str) -> None:
         """Propose the move. VMs that would return keep their constraints by default."""
@@ -195,9 +218,12 @@ class MoveAction:
                 protect="protect" in choices, keep="keep" in choices, only=frozenset(returning)
             )
             async with self._measuring:
-                return await propose_move(editor.context, vms, node, options)
+                context = replace(editor.context, pending=self._queue.pending)
+                return await propose_move(context, vms, node, options)
 
         async def make(_variant: int) -> Confirmation:
+            if reason := self._queue.objection_to_move(vms):
+                return refused(reason)
             proposal = await propose()
             if not returning:
                 for verdict in proposal.migrations.verdicts:

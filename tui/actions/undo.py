@@ -78,7 +78,7 @@ class UndoAction:
     async def _dialog(self, past: PastAction) -> Confirmation:
         def tell_the_rest() -> None:
             if rest := rest_of_undo(self._runner.journal, self._runner.backend.cluster, past.at):
-                self._runner.warn(rest, "Partly undone")
+                self._runner.ui.show_result(f"Partly undone: {rest}", is_whole=False)
 
         try:
             proposal = await propose_undo(self._runner.context, past)

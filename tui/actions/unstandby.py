@@ -95,6 +95,7 @@ class EndStandbyAction:
         return proposal_dialog(proposal, self._runner.start)
 
     async def _make_return(self, editor: PlanEditor, node: str, _variant: int) -> Confirmation:
+        self._queue.require_free()
         former = await self._failback.find_former(node)
         try:
             proposal = await propose_return(editor.context, former)

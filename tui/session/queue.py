@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from functools import partial
 
+from backends.analysis.moves.pending import list_pending
 from backends.analysis.moves.queue import ItemState, QueueState
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import Refused
 from backends.model.keys import own_key
 from backends.model.plan import Verdict
-from backends.operations.execution import safe_path
 from backends.operations.sending.waiter import Waiter
 from backends.operations.states import STUCK_AFTER_S
+from backends.operations.workflows.move.backlog import Backlog
 from backends.operations.workflows.move.proposal import MoveProposal, moves_of
 from backends.operations.workflows.move.queue import MoveQueue
 from tui.session.runner import ActionRunner, RunningAction
@@ -24,13 +25,19 @@ class QueueService:
         self._runner = runner
         self._advised = advised
         self._queue: MoveQueue | None = None
+        self._backlog: Backlog | None = None
         self._host: RunningAction | None = None
-        """The action that runs the queue."""
+        """The action that runs the backlog."""
 
     @property
     def state(self) -> QueueState | None:
         """The queue as it is, or as it ended."""
         return self._queue.state if self._queue is not None else None
+
+    @property
+    def pending(self) -> dict[str, str]:
+        """The targets of the VMs that will have moved before a new move begins."""
+        return list_pending(self._runner.backend.cluster, self.state)
 
     def has(self, vm: str, *states: ItemState) -> bool:
         """Whether the move of this VM is in one of these states."""
@@ -45,10 +52,16 @@ class QueueService:
             )
         for action in self._runner.under_way:
             if action.whole_node:
-                return (
-                    f"vmferry is {action.what}: wait until that ends; "
-                    f"press {own_key('t')} to see the queue"
-                )
+                return f"vmferry is {action.what}: try again when that has ended"
+        return None
+
+    def objection_to_move(self, vms: Collection[str]) -> str | None:
+        """Return why these VMs cannot be moved now, whatever the target."""
+        if reason := self.objection():
+            return reason
+        for vm, node in self.pending.items():
+            if vm in vms:
+                return f"{vm} is already on its way to {node}"
         return None
 
     def objection_to_change(self, names: Collection[str]) -> str | None:
@@ -78,7 +91,7 @@ class QueueService:
     @property
     def _takes_more(self) -> bool:
         """Whether moves can be added to the running queue."""
-        if self._queue is None or not self._queue.takes_more:
+        if self._backlog is None or not self._backlog.takes_more:
             return False
         if self._host not in self._runner.under_way:
             return False
@@ -87,38 +100,25 @@ class QueueService:
 
     def enqueue(self, proposal: MoveProposal) -> None:
         """Add confirmed moves to the running queue, or start a new queue with them."""
-        if reason := self.objection():
-            self._runner.warn(reason)
-            return
-        moves = moves_of(proposal)
-        path = partial(safe_path, proposal, proposal.stakes.full_consent)
-        vms = tuple(move.vm for move in moves)
-        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
-        action = RunningAction(vms, proposal.doing, failed)
+        backlog, host = self._backlog, self._host
+        if backlog is None or not self._takes_more:
+            backlog, host = Backlog(self._runner.backend, self._advised), None
         try:
-            if self._takes_more and self._queue is not None and self._host is not None:
-                self._queue.add(moves, path)
-                self._runner.join(action, self._host)
-                self._runner.track_moves(self._host, proposal)
-                self._runner.warn(
-                    f"Waiting for earlier moves. Press {own_key('t')} to see the queue.", "Queued"
-                )
-                return
-            queue = MoveQueue(self._runner.backend, moves, path, advised=self._advised)
-        except VmferryError as error:
-            self._runner.show_failure("not queued", error)
+            self.require_free()
+            backlog.add(proposal)
+        except Refused as error:
+            self._runner.refuse(proposal, error)
             return
-        if migrating := [migration.vm for migration in self._runner.backend.cluster.migrations]:
-            have = "have" if len(migrating) > 1 else "has"
-            self._runner.warn(
-                f"Waiting until {', '.join(migrating)} {have} arrived. "
-                f"Press {own_key('t')} to see the queue.",
-                "Queued",
-            )
-        self._host = action
-        self._runner.track_moves(action, proposal)
-        self._runner.carry_out(action, queue.run)
-        self.watch(queue)
+        vms = tuple(move.vm for move in moves_of(proposal))
+        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
+        action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
+        self._runner.track_moves(host or action, proposal)
+        if host is not None:
+            self._runner.join(action, host)
+            return
+        self._backlog, self._host = backlog, action
+        self._runner.carry_out(action, backlog.run)
+        self.watch(backlog.queue)
 
     def watch(self, queue: MoveQueue) -> None:
         """Show this queue from now on."""

@@ -64,10 +64,13 @@ class RunningAction(Struct, frozen=True):
     """The title of the message if it fails."""
     whole_node: bool = False
     """Whether it counts on the nodes, their storage and their free memory staying as they are."""
-    ended: str = "Done"
-    """The title of the message when it has ended well."""
+    has_goal: bool = False
+    """Whether it fails unless the cluster meets a goal."""
+    is_deferred: bool = False
+    """Whether it only arranges for a change that is made later."""
     node: str | None = None
     """The node that it evacuates."""
+    is_move: bool = False
     is_rescue: bool = False
     """Whether it aborts, guards or recovers a migration."""
     reboots_nodes: bool = False
@@ -79,7 +82,13 @@ def running_action(proposal: AnyProposal) -> RunningAction:
     own = [name] if cluster.vm(name) or cluster.resource(name) else []
     vms = tuple(dict.fromkeys((*own, *proposal.stakes.stopped)))
     whole_node = not (own or proposal.traits.is_batch)
-    return RunningAction(vms, proposal.doing, f"{proposal.title}: not done", whole_node=whole_node)
+    return RunningAction(
+        vms,
+        proposal.doing,
+        f"{proposal.title}: not done",
+        whole_node=whole_node,
+        has_goal=proposal.goal is not None,
+    )
 
 
 class ActionRunner:
@@ -155,9 +164,15 @@ class ActionRunner:
             self.warn(NO_NODE)
         return chosen.node
 
-    def warn(self, text: str, title: str = "") -> None:
+    def warn(self, text: str) -> None:
         """Say why something is not done."""
-        self.ui.notify(text, title, severity="warning")
+        self.ui.notify(text, severity="warning")
+
+    def refuse(self, proposal: AnyProposal, error: VmferryError) -> None:
+        """End a confirmed proposal that cannot begin."""
+        action = running_action(proposal)
+        self._session_events.ended((), error, wanted=False)
+        self._show_error(action, (), error, "")
 
     # Confirmation
 
@@ -260,7 +275,7 @@ class ActionRunner:
         def report(progress: Progress) -> None:
             nonlocal result
             is_about_whole_action = not progress.vm or action.vms == (progress.vm,)
-            if progress.stage is Stage.DONE and is_about_whole_action:
+            if progress.stage is Stage.DONE and (is_about_whole_action or action in self._joined):
                 result = progress
             self.steps[action] = progress
             if checklist := self._checklists.get(action):
@@ -292,7 +307,7 @@ class ActionRunner:
         self._superseded -= {action, *joined}
         summary, have_all_arrived = self._close_checklist(action, has_failed=error is not None)
         if error is None:
-            self._show_result(action, joined, result, summary, have_all_arrived=have_all_arrived)
+            self._show_result(action, result, summary, have_all_arrived=have_all_arrived)
         elif not is_superseded:  # Otherwise the action that took over reports on the VM.
             self._show_error(action, joined, error, summary)
         self.ui.redraw()
@@ -300,7 +315,6 @@ class ActionRunner:
     def _show_result(
         self,
         action: RunningAction,
-        joined: Sequence[RunningAction],
         result: Progress | None,
         summary: str,
         *,
@@ -309,19 +323,20 @@ class ActionRunner:
         """Show the last line of an action that has not failed. `summary`: that of its checklist."""
         has_overall_result = result is not None and not result.vm
         if result is not None and result.partial:
-            self.ui.notify(result.text, "Partly done", severity="warning")
+            is_lone_move = action.is_move and not summary
+            text = result.text if is_lone_move else f"Partly done: {result.text}"
+            self.ui.show_result(text, is_whole=False)
         elif summary and not has_overall_result:
-            if have_all_arrived:
-                self.ui.notify(summary, "Done")
-            else:
-                self.ui.notify(summary, "Partly done", severity="warning")
-        elif joined:
-            descriptions = "; ".join(each.what for each in (action, *joined))
-            self.ui.notify(f"finished {descriptions}", "Done")
-        elif result is None:
-            self.ui.notify(f"finished {action.what}", action.ended)
+            text = summary if have_all_arrived else f"Partly done: {summary}"
+            self.ui.show_result(text, is_whole=have_all_arrived)
+        elif result is not None and action.is_deferred:
+            self.ui.notify(result.text, "Waiting")
+        elif result is not None:
+            self.ui.show_result(result.text)
+        elif action.has_goal:
+            self.ui.show_result(f"finished {action.what}")
         else:
-            self.ui.notify(result.text, action.ended)
+            self.ui.notify(f"vmferry is no longer {action.what}")  # Nothing says that it worked.
 
     def _show_error(
         self,

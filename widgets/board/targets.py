@@ -39,8 +39,6 @@ class DropVerdict(Struct, frozen=True):
             return escape_control(f"{', '.join(self.verdict.reboots)}: {reasons}")
         if not self.verdict.reasons and self.verdict.not_checked:
             return escape_control("; ".join(map(str, self.verdict.not_checked)))
-        if not self.verdict.reasons and self.verdict.kind is VerdictKind.LIVE:
-            return "nothing else moves"
         return "; ".join(map(escape_control, self.verdict.reasons))
 
 
@@ -122,6 +120,9 @@ class DragSession(Struct, frozen=True):
     def _used_after(self, node: Node, home: bool) -> int | None:
         """`None` if the node's used memory or the size of a VM is not known. VMs that already run
         on the node are not added again, and huge pages count as used even while they are free."""
+        verdict = self.verdicts.get(node.name)
+        if verdict is not None and verdict.used_after_bytes is not None:
+            return verdict.used_after_bytes  # It also knows what is under way, or comes along.
         size_of = occupied_bytes if home else needed_bytes
         ordinary = [vm for vm in self.dragged if not vm.on_huge_pages]
         moving = [size_of(vm) for vm in ordinary if home or vm.node != node.name]

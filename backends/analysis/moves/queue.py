@@ -37,6 +37,10 @@ class Move(Struct, frozen=True):
     """When the action began that this move takes back, in epoch seconds."""
     waits_for_room: bool = False
     """Whether it needs memory that earlier moves free. It then runs alone, after them."""
+    is_optional: bool = False
+    """Whether vmferry has chosen it, so that it is no error if it is skipped."""
+    companions: tuple[tuple[str, str], ...] = ()
+    """The resources that the scheduler moves because of it, each with its target."""
 
     def allows(self, verdict: Verdict) -> bool:
         """Whether the current verdict is no worse than the confirmed one."""
@@ -61,8 +65,11 @@ class Move(Struct, frozen=True):
 
 def confirmed(verdict: Verdict) -> tuple[Move, ...]:
     """One move for each VM of a verdict that the operator has confirmed."""
+    others = (each for each in verdict.actions if each.resource not in verdict.vms)
+    companions = tuple((each.resource, each.target) for each in others if each.target)
     return tuple(
-        Move(vm, verdict.node, verdict.kind, verdict.reboots, verdict.vms) for vm in verdict.vms
+        Move(vm, verdict.node, verdict.kind, verdict.reboots, verdict.vms, companions=companions)
+        for vm in verdict.vms
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Sized
 
 from backends.analysis.constraints import deliberate_bans, describe, prefers, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
@@ -10,6 +10,7 @@ from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_hos
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.footprint import on_arrival
+from backends.analysis.moves.pending import expect_memory
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
@@ -30,7 +31,9 @@ from backends.model.cluster import (
 )
 from backends.model.cluster_shell import in_shell
 from backends.model.commands import constraint_commands, history_commands
+from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.model.text import all_of
 
 DEFAULT_TIMEOUT_S = 20.0
@@ -144,7 +147,7 @@ def assess_move(
     returning = [
         action for action in follows if action.resource in vms and _leaves_node(action, node)
     ]
-    shortages = tuple(_describe_shortages(cluster, node, prediction.moved))
+    shortages = tuple(_describe_shortages(_sum_arrivals(cluster, node, prediction.moved)))
 
     reasons = [_why_reboot(cluster, own[vm]) for vm in reboots]
     reasons += _describe_side_effects(cluster, returning, others, afterwards)
@@ -163,7 +166,34 @@ def assess_move(
         version=prediction.version,
         returns_to=returning[0].target if returning else None,
         lifted=tuple(_find_lifted_bans(cluster, vms, node)),
+        shortages=shortages,
     )
+
+
+def count_pending(cluster: Cluster, pending: Mapping[str, str], verdict: Verdict) -> Verdict:
+    """Return the scheduler's verdict for its node as that will be after the pending moves."""
+    if verdict.kind is VerdictKind.REFUSED:
+        return verdict
+    own = [each for each in verdict.actions if pending.get(each.resource) != verdict.node]
+    arrivals = _sum_arrivals(expect_memory(cluster, pending), verdict.node, own)
+    when = " after the moves under way" if pending else ""
+    shortages = tuple(text + when for text in _describe_shortages(arrivals))
+
+    restarts = [vm for vm in verdict.vms if verdict.restarts(vm)]
+    evacuations = {
+        f"{each.by} is emptying {verdict.node}, and would move it away again"
+        for each in cluster.records
+        if each.evacuates == verdict.node and not each.is_abandoned
+    }
+    side_effects = (*verdict.actions[len(verdict.vms) :], *evacuations)
+    kind = _choose_kind(restarts, shortages, verdict.returning, side_effects)
+    others = [reason for reason in verdict.reasons if reason not in verdict.shortages]
+    reasons = (*others, *shortages, *evacuations)
+    verdict = replace(verdict, kind=kind, reasons=reasons, shortages=shortages)
+    for memory in arrivals:
+        if memory.total and memory.added and memory.free_after is not None:
+            return replace(verdict, used_after_bytes=memory.total - memory.free_after)
+    return verdict
 
 
 def _split_actions(
@@ -220,10 +250,7 @@ def _find_lifted_bans(cluster: Cluster, vms: Sequence[str], node: str) -> Iterat
 
 
 def _choose_kind(
-    reboots: Sequence[str],
-    shortages: Sequence[str],
-    returning: Sequence[Action],
-    reasons: Sequence[str],
+    reboots: Sized, shortages: Sized, returning: Sized, side_effects: Sized
 ) -> VerdictKind:
     """Return the worst kind of verdict that applies to a possible move."""
     if reboots:
@@ -232,7 +259,7 @@ def _choose_kind(
         return VerdictKind.NO_ROOM
     if returning:
         return VerdictKind.RETURNS
-    if reasons:
+    if side_effects:
         return VerdictKind.SIDE_EFFECTS
     return VerdictKind.LIVE
 
@@ -295,8 +322,8 @@ def _describe_action(cluster: Cluster, action: Action) -> str:
     return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
 
 
-def _describe_shortages(cluster: Cluster, node: str, actions: Sequence[Action]) -> Iterator[str]:
-    """Say what the node lacks for the VMs that arrive, including those that only come along."""
+def _sum_arrivals(cluster: Cluster, node: str, actions: Sequence[Action]) -> list[Memory]:
+    """Return the node's memory with the VMs that arrive, including those that only come along."""
     capacity = Capacity(cluster)
     arrivals = {each.resource: each for each in actions if each.target == node}
     for action in arrivals.values():
@@ -306,11 +333,16 @@ def _describe_shortages(cluster: Cluster, node: str, actions: Sequence[Action]) 
         if cluster.migration(vm.id) is not None:
             continue  # The node's used memory already includes what has been copied.
         capacity.take([on_arrival(vm, is_live=action.kind is ActionKind.MIGRATE)], node)
-    for memory in capacity.list_changes():
+    return [*capacity.list_changes()]
+
+
+def _describe_shortages(arrivals: Sequence[Memory]) -> Iterator[str]:
+    """Say what a node lacks for the VMs that arrive."""
+    for memory in arrivals:
         if memory.shortage:
             needed, free = (memory.added or 0) / GiB, (memory.free or 0) / GiB
             pages = " of huge pages" if memory.huge_pages else ""
-            yield f"{needed:.1f} GiB{pages} needed, {node} has {free:.1f} GiB free"
+            yield f"{needed:.1f} GiB{pages} needed, {memory.node} has {free:.1f} GiB free"
 
 
 def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan:

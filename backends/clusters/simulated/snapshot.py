@@ -141,9 +141,11 @@ class SnapshotBuilder:
                 memory[guest.host] += guest.resident_bytes
                 work[guest.host] += guest.cpu_percent * guest.vcpus
         for vm in state.busy:
-            activity = state.guests[vm].activity
-            if activity is not None and activity.stage is Stage.MIGRATE_TO and activity.target:
-                memory[activity.target] += state.guests[vm].resident_bytes
+            guest = state.guests[vm]
+            migration = migration_of(state, guest)
+            if migration is not None and migration.target and migration.target != guest.host:
+                copied = (migration.percent or 0) / 100
+                memory[migration.target] += round(copied * guest.resident_bytes)
         for host in state.hosts.values():
             node = build_node(state, host, memory[host.name], work[host.name])
             if self._nodes.get(host.name) != node:

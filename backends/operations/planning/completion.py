@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Iterable
 
 from backends.analysis.constraints import list_constraint_ids
+from backends.analysis.moves.pending import expect_memory
 from backends.analysis.preconditions import unprotected
 from backends.audit.impact import audit_moves
 from backends.backend import Backend
@@ -68,7 +69,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
 
-    proposal = add_overview(cluster, proposal)
+    proposal = add_overview(expect_memory(cluster, draft.context.pending), proposal)
     briefing = replace(
         proposal.briefing,
         warnings=tuple(dict.fromkeys((*proposal.briefing.warnings, *audit.warnings))),

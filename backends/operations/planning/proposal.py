@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from typing import Any, Generic, TypeVar
 
@@ -54,6 +54,8 @@ class Context(Struct, frozen=True):
     """Whether `report` was made for this plan."""
     edits: PlanEdits = NO_EDITS
     """The VMs that the operator has left out, or sent to another target."""
+    pending: Mapping[str, str] = {}
+    """The targets of the VMs that will have moved before this operation begins."""
 
 
 class Level(Enum):
@@ -147,6 +149,8 @@ class Traits(Struct, frozen=True, kw_only=True):
     stops_cluster: bool = False
     """Whether it may end without Pacemaker. It then asks the nodes that no guest is left, in place
     of the closing check."""
+    power_run: str | None = None
+    """Which of `POWER_RUNS` it is, so that every vmferry sees it running."""
     is_urgent: bool = False
     """Whether a timeout is running, so that the nodes get little time to answer."""
     has_checklist: bool = False

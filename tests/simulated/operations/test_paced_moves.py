@@ -13,7 +13,7 @@ from backends.model.cluster import Phase
 from backends.operations.sending.waiter import has_fragile_copy
 from backends.operations.workflows.move import recall
 from backends.writer import CommandResult
-from support.operations.acts import next_start, planned_move, queue_of
+from support.operations.acts import backlog_of, next_start, planned_move
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.storage import replicas
 from support.waiting import until
@@ -63,18 +63,18 @@ def list_arrived(backend, vms) -> list[str]:
 async def begin(backend, journal):
     """Send six VMs to bravo, and return when the large one and the next are being copied."""
     vms = list_vms(backend)
-    queue = queue_of(await planned_move(backend, vms, "bravo", journal))
-    running = asyncio.create_task(carry_out(queue.run))
+    backlog = backlog_of(await planned_move(backend, vms, "bravo", journal))
+    running = asyncio.create_task(carry_out(backlog.run))
     await until(lambda: list_copies(backend.cluster) == {*vms[:2]}, "two copies")
     await until(lambda: backend.cluster.migration(vms[0]).rate_bytes_per_s, "their progress")
-    assert [item.vm for item in queue.state.ready if item.is_sent] == vms[2:]
-    return vms, queue, running
+    assert [item.vm for item in backlog.queue.state.ready if item.is_sent] == vms[2:]
+    return vms, backlog.queue, running
 
 
 async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
     vms, seen = list_vms(backend), []
     plan = await planned_move(backend, vms, "bravo", journal)
-    await queue_of(plan).run(lambda _: seen.append(list_copies(backend.cluster)))
+    await backlog_of(plan).run(lambda _: seen.append(list_copies(backend.cluster)))
     assert list_arrived(backend, vms) == vms
     assert max(map(len, seen)) == 2
     assert all({vms[0], small} in seen for small in vms[1:])
@@ -85,12 +85,12 @@ async def test_small_guests_pass_a_large_one_in_two_writes(backend, journal):
 @pytest.mark.parametrize("may_delete", [True, False])
 async def test_the_way_back_clears_all_histories_first(backend, journal, monkeypatch, may_delete):
     vms = list_vms(backend)
-    await carry_out(queue_of(await planned_move(backend, vms, "bravo", journal)).run)
+    await carry_out(backlog_of(await planned_move(backend, vms, "bravo", journal)).run)
     if not may_delete:
         denied = CommandResult(4, stderr=b"Permission denied")
         monkeypatch.setattr(commands, "_delete_histories", lambda *_: denied)
     plan, fragile = await planned_move(backend, vms, "alpha", journal), []
-    await queue_of(plan).run(lambda _: fragile.append(has_fragile_copy(backend.cluster)))
+    await backlog_of(plan).run(lambda _: fragile.append(has_fragile_copy(backend.cluster)))
     assert (list_arrived(backend, vms), any(fragile)) == ([], False)
     assert sum("--refresh" in each for each in written(backend)) == (0 if may_delete else 6)
     assert str(plan.work.commands[0]) == written(backend)[2]
@@ -189,7 +189,7 @@ async def test_a_backup_that_begins_meanwhile_only_delays_its_vm(backend, journa
 async def test_a_vm_on_drbd_never_waits_in_the_cib(backend, journal):
     vms = list_vms(backend)
     replicas.on_drbd(backend, vms[-1], replicas.connected())
-    queue = queue_of(await planned_move(backend, vms, "bravo", journal))
-    await carry_out(queue.run)
-    assert [item.vm for item in queue.state.items if item.is_sent] == vms[2:4]
+    backlog = backlog_of(await planned_move(backend, vms, "bravo", journal))
+    await carry_out(backlog.run)
+    assert [item.vm for item in backlog.queue.state.items if item.is_sent] == vms[2:4]
     assert list_arrived(backend, vms) == vms

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,10 +17,8 @@ from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.execution import safe_path
-from backends.operations.workflows.move.proposal import moves_of
-from backends.operations.workflows.move.queue import MoveQueue
-from support.operations.acts import UNPROTECTED, next_start, planned_move, queue_of
+from backends.operations.workflows.move.backlog import Backlog
+from support.operations.acts import UNPROTECTED, backlog_of, next_start, planned_move
 from support.operations.scene import boots, left_behind, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import carry_out, failure_of, unfinished
@@ -44,8 +41,8 @@ async def colleague_moves(backend: SimulatedBackend, vm: str, node: str) -> None
     await until(lambda: backend.cluster.migration(vm), f"{vm} in flight")
 
 
-def states(queue: MoveQueue) -> dict[str, ItemState]:
-    return {item.vm: item.state for item in queue.state.items}
+def states(backlog: Backlog) -> dict[str, ItemState]:
+    return {item.vm: item.state for item in backlog.queue.state.items}
 
 
 class Filling(Journal):
@@ -60,23 +57,25 @@ class Filling(Journal):
 async def test_vm_removed_from_the_queue_may_be_on_any_node(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True))
+    backlog = backlog_of(
+        await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True)
+    )
     await colleague_moves(backend, "build-7", "alpha")
-    carried_out = asyncio.create_task(carry_out(queue.run))
-    queue.remove("build-7")
+    carried_out = asyncio.create_task(carry_out(backlog.run))
+    backlog.queue.remove("build-7")
     await carried_out
     assert (place(backend, "web1"), place(backend, "build-7")) == ("bravo", "alpha")
-    assert states(queue) == {"web1": ItemState.DONE}
+    assert states(backlog) == {"web1": ItemState.DONE}
 
 
 async def test_move_that_cannot_begin_does_not_block_earlier_moves(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
+    backlog = backlog_of(await planned_move(backend, PAIR, "bravo", journal))
     typed(backend, *resource_commands.set_meta("build-7", "allow-migrate", "false").argv)
     await backend.refresh()
-    assert "build-7" in str(await failure_of(carry_out(queue.run)))
-    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
+    assert "build-7" in str(await failure_of(carry_out(backlog.run)))
+    assert states(backlog) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
     assert place(backend, "web1") == "bravo"
     assert unfinished(journal) == []
 
@@ -85,8 +84,10 @@ async def test_journal_failure_sends_nothing_and_releases_all_locks(
     backend: SimulatedBackend, tmp_path: Path
 ) -> None:
     journal = Filling(tmp_path)
-    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True))
-    assert "no space left" in str(await failure_of(carry_out(queue.run)))
+    backlog = backlog_of(
+        await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True)
+    )
+    assert "no space left" in str(await failure_of(carry_out(backlog.run)))
     assert backend.world.state.constraints == []
     await next_start(backend, Journal(tmp_path))
     assert unfinished(journal) == []
@@ -96,12 +97,12 @@ async def test_moves_that_became_incompatible_are_not_sent_together(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Each of them alone would still go live."""
-    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
+    backlog = backlog_of(await planned_move(backend, PAIR, "bravo", journal))
     backend.world.guest("web1").apart_from = "build-7"
     backend.world.state.configured()
     before, together = boots(backend), []
     with suppress(VmferryError):
-        await queue.run(lambda _: together.append(len(backend.world.state.constraints) > 1))
+        await backlog.run(lambda _: together.append(len(backend.world.state.constraints) > 1))
     assert place(backend, "web1") != place(backend, "build-7") and not any(together)
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
 
@@ -116,9 +117,9 @@ async def test_new_finding_of_the_doctor_stops_a_queued_move(
         return replace(verdict, kind=VerdictKind.REBOOT, reasons=why, reboots=verdict.vms)
 
     plan = await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED)
-    path = partial(safe_path, plan, plan.stakes.full_consent)
-    queue = MoveQueue(backend, moves_of(plan), path, advised=advised)
-    error = await failure_of(carry_out(queue.run))
+    backlog = Backlog(backend, advised)
+    backlog.add(plan)
+    error = await failure_of(carry_out(backlog.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)
-    assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
+    assert states(backlog) == {"web1": ItemState.DONE, "build-7": ItemState.SKIPPED}
     assert (place(backend, "build-7"), left_behind(backend)) == ("charlie", [])

@@ -54,7 +54,7 @@ async def test_a_vm_moved_with_the_keyboard_arrives(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.pick_up("web1")
-        await operator.until_sees("nothing else moves")
+        await operator.until_sees("LIVE")
         await operator.type("char")
         await operator.press("enter")
         await operator.until_sees("d Details")
@@ -135,7 +135,7 @@ async def test_the_verdicts_of_a_vm_in_hand_follow_the_cluster(
         await operator.until_sees("libvirt is down")
         backend.world.start_libvirt("bravo")
         await operator.until(lambda: not operator.sees("libvirt is down"), "bravo may take it")
-        await operator.until_sees("nothing else moves")
+        await operator.until_sees("LIVE")
 
 
 async def test_marked_vms_move_together_also_if_a_filter_hides_some(

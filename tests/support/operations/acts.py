@@ -14,7 +14,7 @@ from backends.journal.store import Journal
 from backends.model.change import Change
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
-from backends.operations.execution import run_proposal, safe_path
+from backends.operations.execution import run_proposal
 from backends.operations.planning.completion import advise
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import ProgressCallback
@@ -26,14 +26,13 @@ from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.fence_test import propose_fence_test
 from backends.operations.workflows.fixes.catalog import VmFix
 from backends.operations.workflows.fixes.proposal import propose_fixes
+from backends.operations.workflows.move.backlog import Backlog
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.move.proposal import (
     MoveOptions,
     MoveProposal,
-    moves_of,
     propose_move,
 )
-from backends.operations.workflows.move.queue import MoveQueue
 from backends.operations.workflows.reboot.plan import RollingRebootPlan
 from backends.operations.workflows.reboot.proposal import propose_end, propose_reboot, propose_rest
 from backends.operations.workflows.rescue import propose_rescue
@@ -78,22 +77,12 @@ async def move(
     await confirm(await planned_move(backend, vms, node, journal, policy, **options), report)
 
 
-def queue_of(first: MoveProposal, *more: MoveProposal) -> MoveQueue:
+def backlog_of(first: MoveProposal, *more: MoveProposal) -> Backlog:
     """As the board makes it, of moves that were confirmed one after the other."""
-    context = first.context
-    queue = MoveQueue(
-        context.backend,
-        moves_of(first),
-        partial(safe_path, first, first.stakes.full_consent),
-        advised=partial(advise, context),
-    )
-    for proposal in more:
-        enqueue(queue, proposal)
-    return queue
-
-
-def enqueue(queue: MoveQueue, proposal: MoveProposal) -> None:
-    queue.add(moves_of(proposal), partial(safe_path, proposal, proposal.stakes.full_consent))
+    backlog = Backlog(first.context.backend, partial(advise, first.context))
+    for proposal in (first, *more):
+        backlog.add(proposal)
+    return backlog
 
 
 async def evacuate(

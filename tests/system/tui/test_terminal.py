@@ -45,7 +45,7 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     terminal.type(f"\x1b[<0;{x};{y}M")
     for step in range(1, 11):
         terminal.type(f"\x1b[<32;{x + (to - x) * step // 10};{y + (head + 1 - y) * step // 10}M")
-    terminal.until_sees("nothing else moves")
+    terminal.until_sees("LIVE")
     terminal.type(f"\x1b[<0;{to};{head + 1}m")
 
     terminal.until_sees("Move web1 to bravo")

@@ -42,8 +42,7 @@ from backends.operations.workflows.evacuation.result import (
     list_still_on_node,
 )
 from backends.operations.workflows.evacuation.standby import enter_standby, follow_departures
-from backends.operations.workflows.move.control import ABORTED
-from backends.operations.workflows.move.queue import MoveQueue, within
+from backends.operations.workflows.move.queue import MoveQueue
 
 
 class Evacuation:
@@ -78,9 +77,7 @@ class Evacuation:
                 for move in plan.moves
                 if _is_still_on(run.cluster, move.vm, plan.node)
             ]
-            self.queue = MoveQueue(
-                run.backend, moves, within(run), limit=plan.at_once, advised=advised
-            )
+            self.queue = MoveQueue(run.backend, moves, limit=plan.at_once, advised=advised)
 
     async def run(self) -> None:
         """Evacuate the node. Reports about the node itself have an empty `vm`.
@@ -146,7 +143,7 @@ class Evacuation:
         try:
             await set_pins(run, node, self._plan.pins if queue is not None else {})
             if queue is not None:
-                await queue.run(run.report)
+                await queue.run(self._run)
                 await self._move_restarted(queue)
         except VmferryError as failure:
             await give_up(run, intent, failure)
@@ -195,9 +192,9 @@ class Evacuation:
         run, node = self._run, self._plan.node
         here = {vm.id for vm in list_vms_on(run.cluster, node) if not vm.is_disabled}
         skipped = queue.state.having(ItemState.SKIPPED)
-        moves = [item.move for item in skipped if item.vm in here and item.text != ABORTED]
+        moves = [item.move for item in skipped if item.vm in here - queue.withdrawn]
         if moves and queue.state.stopped is None:
-            await MoveQueue(run.backend, moves, within(run), limit=1).run(run.report)
+            await MoveQueue(run.backend, moves, limit=1).run(run)
 
     async def _move_latecomers(self, run: Run, intent: EvacuationIntent) -> EvacuationIntent:
         """Move away the VMs that have come to the node since the plan, and return the intent with
@@ -211,7 +208,7 @@ class Evacuation:
                     text = f"{each.vm} has come to {intent.node} since the plan, and leaves too"
                     run.report(note(each.vm, text))
                     moves.append(Move(each.vm, each.target or "", VerdictKind.RETURNS, keep=True))
-                await MoveQueue(run.backend, moves, within(self._run), limit=1).run(run.report)
+                await MoveQueue(run.backend, moves, limit=1).run(self._run)
                 await wait_for_copies(run, Stage.PREPARING)
         except VmferryError as failure:
             await give_up(run, intent, failure)

@@ -150,7 +150,7 @@ def _with_room(verdict: Verdict) -> Verdict:
     free memory from earlier moves."""
     if verdict.kind is not VerdictKind.NO_ROOM or len(verdict.actions) > 1:
         return verdict
-    return replace(verdict, kind=VerdictKind.LIVE, reasons=())
+    return replace(verdict, kind=VerdictKind.LIVE, reasons=(), shortages=())
 
 
 def _judge_migration(context: Context, vm: VM, node: str) -> Verdict:

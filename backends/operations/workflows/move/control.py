@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from backends.aio.latest import Latest
 from backends.analysis.moves.batches import at_once
@@ -30,10 +30,11 @@ class QueueControl:
 
     def __init__(self, backend: Backend, moves: Sequence[Move], limit: int | None) -> None:
         self._backend = backend
-        self._has_ended = False
         self.changed = asyncio.Event()
         self._aborting: set[str] = set()
         """VMs whose running moves the operator aborts."""
+        self.withdrawn: set[str] = set()
+        """VMs whose moves the operator has aborted or stopped."""
         self._state = QueueState(self._make_items(moves), limit or at_once(backend.cluster))
         self.states: Latest[QueueState] = Latest()
         self._publish()
@@ -42,11 +43,6 @@ class QueueControl:
     def state(self) -> QueueState:
         """Return the moves of the queue, and how far each has come."""
         return self._state
-
-    @property
-    def takes_more(self) -> bool:
-        """Return whether moves may still be appended."""
-        return not self._has_ended and self._state.stopped is None
 
     def pause(self) -> None:
         """Begin no more moves for now. Running ones continue."""
@@ -65,6 +61,7 @@ class QueueControl:
                 self.remove(vm)
             return False
         self._aborting.add(vm)
+        self.withdrawn.add(vm)
         self._update_item(replace(running[vm], text=ABORTING, migration=None))
         if self._has_nothing_to_begin or self._state.paused:
             return False
@@ -75,11 +72,24 @@ class QueueControl:
         """Note that the abort has failed, so that the progress of this VM's move is shown again.
         The queue stays paused."""
         self._aborting.discard(vm)
+        self.withdrawn.discard(vm)
 
     def stop(self) -> None:
         """Begin no more moves at all. Running ones continue to their end."""
-        if not self._state.finished:
-            self._halt(STOPPED)
+        if pending := self._state.having(ItemState.RUNNING, ItemState.QUEUED):
+            self.withdrawn.update(item.vm for item in pending)
+            self.halt(STOPPED)
+
+    def halt(self, why: str) -> None:
+        """Stop the queue for this reason, and skip the moves that wait."""
+        stopped = replace(self._state, stopped=self._state.stopped or why)
+        self._set_state(stopped.with_none_waiting(why))
+
+    def skip_waiting(self, moves: Collection[Move], why: str) -> None:
+        """Skip those of these moves that still wait."""
+        for item in self._state.having(ItemState.QUEUED):
+            if item.move in moves:
+                self._end_item(item.vm, ItemState.SKIPPED, why)
 
     def move_up(self, vm: str) -> None:
         """Let a waiting VM begin before the one that waits above it."""
@@ -94,14 +104,14 @@ class QueueControl:
         self._set_state(self._state.without(vm))
 
     def _append(self, moves: Sequence[Move]) -> None:
-        """Add moves at the end. Raises `Refused` if the queue has ended or already has the VM."""
-        if not self.takes_more:
-            raise Refused("the queue has ended")
+        """Add moves at the end. Raises `Refused` if the queue already has one of the VMs."""
         new = self._make_items(moves)
         names = {item.vm for item in new}
         for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
             if item.vm in names:
                 raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
+        self._aborting -= names
+        self.withdrawn -= names
         kept = tuple(item for item in self._state.items if item.vm not in names)
         self._set_state(replace(self._state, items=(*kept, *new)))
 
@@ -141,11 +151,6 @@ class QueueControl:
         self._update_item(
             replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate)
         )
-
-    def _halt(self, why: str) -> None:
-        """Stop the queue for this reason, and skip the moves that wait."""
-        stopped = replace(self._state, stopped=self._state.stopped or why)
-        self._set_state(stopped.with_none_waiting(why))
 
     def _end_item(self, vm: str, state: ItemState, text: str) -> None:
         """Give the move of this VM its final state and text."""

@@ -11,12 +11,11 @@ from msgspec import Struct, field
 from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.queue import ItemState, Move, confirmed
-from backends.analysis.moves.verdict import how_to_keep, make_plan
+from backends.analysis.moves.verdict import count_pending, how_to_keep, make_plan
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import VM, Cluster
-from backends.model.errors import Refused, WorkflowFailed
 from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -36,11 +35,10 @@ from backends.operations.planning.proposal import (
     Work,
 )
 from backends.operations.planning.spec import OperationSpec, Order
-from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.workflows.move.in_place import InPlace, set_in_place
-from backends.operations.workflows.move.queue import MoveQueue, within
+from backends.operations.workflows.move.queue import MoveQueue
 from backends.operations.workflows.move.run import complete_migration
 
 
@@ -96,7 +94,7 @@ async def propose_moves(
     refused, all are. If they overfill a node, the fallback moves those that fit."""
     vms = [vm for each in verdicts for vm in each.vms]
     # One VM that the operator has named needs no table. One that vmferry has chosen gets one.
-    is_single = len(vms) == 1 and (options.undoes or title == move_title(vms, verdicts[0].node))
+    is_single = len(vms) == 1 and not options.are_optional
     blank = Proposal(
         context=context,
         plan=options,
@@ -185,6 +183,8 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
     context, options = blank.context, blank.plan
     if not verdicts:
         return await complete(replace(blank, refusal="no VM is left to move"))
+    if context.pending:
+        blank, verdicts = _after_pending(blank, verdicts)
     verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
     tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
     proposal = await complete(_draft(blank, verdicts, tied))
@@ -197,6 +197,19 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
             steps += make_plan(cluster, verdict, keep=options.keeps(verdict.vms[0])).steps
     briefing = replace(proposal.briefing, steps=tuple(steps))
     return replace(proposal, label=_choose_label(proposal), briefing=briefing)
+
+
+def _after_pending(
+    blank: MoveProposal, verdicts: Sequence[Verdict]
+) -> tuple[MoveProposal, list[Verdict]]:
+    """Judge the moves for their turn, which comes after the pending ones."""
+    context = blank.context
+    counted = [count_pending(context.backend.cluster, context.pending, each) for each in verdicts]
+    waiting = set(blank.plan.waiting)
+    for now, then in zip(verdicts, counted, strict=True):
+        if now.shortages and not then.shortages:
+            waiting.update(now.vms)
+    return replace(blank, plan=replace(blank.plan, waiting=frozenset(waiting))), counted
 
 
 def _choose_label(proposal: MoveProposal) -> str:
@@ -219,7 +232,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     actions = tuple(action for verdict in verdicts for action in verdict.actions)
     draft = replace(
         blank,
-        goal=partial(_list_misplaced, verdicts),
+        goal=partial(_list_misplaced, verdicts, targets),
         name=vms[0].id if len(vms) == 1 else "",
         doing=f"moving {some_of([*targets])} to {all_of(dict.fromkeys(targets.values()))}",
         work=Work(actions=actions, version=verdicts[0].version),
@@ -314,44 +327,60 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
             verdict = replace(verdict, kind=VerdictKind.NO_ROOM)
         for move in confirmed(verdict):
             keep = options.keeps(move.vm)
-            waits = move.vm in options.waiting
             moves.append(
                 replace(
-                    move, keep=keep, permanent=keep, undoes=options.undoes, waits_for_room=waits
+                    move,
+                    keep=keep,
+                    permanent=keep,
+                    undoes=options.undoes,
+                    waits_for_room=move.vm in options.waiting,
+                    is_optional=options.are_optional,
                 )
             )
     return tuple(moves)
 
 
-def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[str]:
-    """Describe each VM that is not on its target, unless its plan has said that it will return."""
+def _list_misplaced(
+    verdicts: Iterable[Verdict], vms: Collection[str], cluster: Cluster
+) -> Iterator[str]:
+    """Describe each of these VMs that is not on its target, unless its plan has said that it will
+    return."""
     for verdict in verdicts:
         for vm in filter(None, map(cluster.vm, verdict.vms)):
-            if vm.node != verdict.node and verdict.returns_to is None:
+            if vm.id in vms and vm.node != verdict.node and verdict.returns_to is None:
                 yield f"{standing_text(vm)}, not on {verdict.node}"
 
 
+def in_queue(proposal: MoveProposal, queue: MoveQueue) -> MoveProposal:
+    """Return the proposal for one turn in a queue that has its moves among others. A move that the
+    operator takes out, or puts behind those others, is not part of the goal."""
+    moves = {item.move for item in queue.state.having(ItemState.QUEUED)} & {*moves_of(proposal)}
+
+    def list_misplaced(cluster: Cluster) -> Iterator[str]:
+        ended = queue.state.having(ItemState.DONE, ItemState.SKIPPED)
+        vms = [item.vm for item in ended if item.move in moves]
+        return _list_misplaced(proposal.migrations.verdicts, vms, cluster)
+
+    return replace(proposal, run=partial(_take_turn, queue, moves), goal=list_misplaced)
+
+
 async def _run_moves(proposal: MoveProposal, run: Run) -> None:
-    """Run the confirmed moves in a queue. A VM that it skips is an error, unless the moves are
-    optional."""
+    """Carry out the confirmed moves in a queue of their own."""
     context = replace(
         proposal.context, report=proposal.context.report or proposal.work.facts.report
     )
-    await set_in_place(run, proposal.plan.in_place)
     moves = moves_of(proposal)
-    queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))
-    await queue.run(run.report)
-    places = {vm.id: vm.node for vm in run.cluster.vms}
-    skipped = queue.state.having(ItemState.SKIPPED)
-    missed = [item for item in skipped if places.get(item.vm) != item.move.node]
-    if not missed:
-        return
-    if not proposal.plan.are_optional:
-        error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
-        raise error(f"{missed[0].vm} was not moved: {missed[0].text}")
-    arrived = sum(places.get(move.vm) == move.node for move in moves)
-    names = all_of(item.vm for item in missed)
-    run.say(Stage.DONE, f"{arrived} of {len(moves)} moved; skipped {names}", partial=True)
+    queue = MoveQueue(run.backend, moves, advised=partial(advise, context))
+    await _take_turn(queue, moves, proposal, run)
+
+
+async def _take_turn(
+    queue: MoveQueue, moves: Collection[Move], proposal: MoveProposal, run: Run
+) -> None:
+    """Carry out these moves of a queue, and say which of them it has skipped."""
+    await set_in_place(run, proposal.plan.in_place)
+    await queue.run(run, moves)
+    queue.report_skipped(moves, run.report)
 
 
 MOVE = OperationSpec(

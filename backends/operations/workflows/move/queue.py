@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
+from collections.abc import Collection, Sequence
+from contextlib import AsyncExitStack, ExitStack, suppress
 from functools import partial
 from itertools import takewhile
 
@@ -22,6 +22,7 @@ from backends.model.errors import (
     join_errors,
 )
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import has_no_migration
@@ -45,15 +46,6 @@ from backends.operations.workflows.move.waves import Advice, Wave, has_room, pla
 
 QUIET = "waits until no other migration is running"
 
-SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
-"""Opens the `Run` for moves that were confirmed together, and checks the guests when it ends."""
-
-
-def within(run: Run) -> SafePath:
-    """Return a context factory that lets a queue make its moves in this existing `Run`, instead of
-    opening its own."""
-    return lambda report: nullcontext(replace(run, report=report))
-
 
 class MoveQueue(QueueControl):
     """Carries out moves, and plans each again right before it is sent.
@@ -71,14 +63,12 @@ class MoveQueue(QueueControl):
         self,
         backend: Backend,
         moves: Sequence[Move],
-        path: SafePath,
         *,
         limit: int | None = None,
         advised: Advice | None = None,
         may_skip: bool = False,
     ) -> None:
         super().__init__(backend, moves, limit)
-        self._paths = {move.vm: path for move in moves}
         self._advised = advised
         self._may_skip = may_skip
         self._report: ProgressCallback = lambda _: None
@@ -92,51 +82,56 @@ class MoveQueue(QueueControl):
         self._as_sent = self._state
         """The queue at the time of the last write."""
 
-    def add(self, moves: Sequence[Move], path: SafePath) -> None:
-        """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
+    def add(self, moves: Sequence[Move]) -> None:
+        """Append moves. Raises `Refused` if the queue already has one of the VMs."""
         self._append(moves)
         self._patience = Patience()
-        self._paths |= {move.vm: path for move in moves}
 
-    async def run(self, report: ProgressCallback) -> None:
+    async def run(self, run: Run, moves: Collection[Move] | None = None) -> None:
         """Carry out the moves. If this is cancelled, running migrations continue in the cluster.
 
+        `moves`: those that `run` has the consent for, if not all. It ends when another is next.
         Raises `Refused` before anything was sent, and the errors of the moves that failed.
         """
-        self._report = report
+        if moves is None:
+            moves = {item.move for item in self._state.items}
+        self._report, self._refusals = run.report, []
         try:
-            while not self._has_nothing_to_begin:
-                waiting = self._state.ready or self._state.having(ItemState.QUEUED)
-                path = self._paths[waiting[0].vm]
-                async with path(report) as run:
-                    await self._run_waves(replace(run, report=self._on_progress), path)
-            self._require_none_refused()
+            await self._run_waves(replace(run, report=self._on_progress), moves)
         except VmferryError as error:
-            self._halt(error.what)
+            self.halt(error.what)
             raise
-        finally:
-            self._has_ended = True
-            self.states.close()
-        skipped = self._state.having(ItemState.SKIPPED)
-        aborted = [item.vm for item in skipped if item.vm in self._aborting]
-        if aborted:
-            arrived = len(self._state.having(ItemState.DONE))
-            text = f"{arrived} moved; aborted: {', '.join(sorted(aborted))}"
-            report(Progress("", Stage.DONE, text))
+        if self._refusals:
+            raise self._after_arrivals(moves, self._refusals[0])
 
-    def _require_none_refused(self) -> None:
-        """Raise the first refusal if any move of the queue was refused, as `WorkflowFailed` if
-        other VMs have moved."""
-        if not self._refusals:
+    def report_skipped(self, moves: Collection[Move], report: ProgressCallback) -> None:
+        """Report a partial result if some of these moves were skipped. Raises an error instead if
+        the operator still wanted one of those."""
+        places = {vm.id: vm.node for vm in self._backend.cluster.vms}
+        items = [item for item in self._state.items if item.move in moves]
+        away = [item for item in items if places.get(item.vm) != item.move.node]
+        skipped = [item for item in away if item.state is ItemState.SKIPPED]
+        if not skipped:
             return
-        first = self._refusals[0]
-        if self._state.having(ItemState.DONE):  # `Refused` would say that nothing has changed.
-            raise WorkflowFailed(first.what, fix=first.fix)
-        raise first
+        for item in skipped:
+            text = f"{item.vm} was not moved: {item.text}"
+            if not (item.move.is_optional or item.vm in self.withdrawn):
+                raise self._after_arrivals(moves, Refused(text))
+        if len(items) > 1:
+            names = all_of(item.vm for item in skipped)
+            text = f"{len(items) - len(away)} of {len(items)} moved; skipped {names}"
+        report(Progress("", Stage.DONE, text, partial=True))
 
-    async def _run_waves(self, run: Run, path: SafePath) -> None:
-        """Carry out the queued moves that were confirmed together (`path`), one CIB write after the
-        other. Raises the error that has stopped the queue."""
+    def _after_arrivals(self, moves: Collection[Move], refusal: Refused) -> VmferryError:
+        """Return the refusal as a failure if one of these moves is done, because `Refused` says
+        that nothing has changed."""
+        if any(item.move in moves for item in self._state.having(ItemState.DONE)):
+            return WorkflowFailed(refusal.what, fix=refusal.fix)
+        return refusal
+
+    async def _run_waves(self, run: Run, moves: Collection[Move]) -> None:
+        """Carry out these moves, one CIB write after the other. Raises the error that has stopped
+        the queue."""
         try:
             while not self._has_nothing_to_begin:
                 self.changed.clear()
@@ -144,7 +139,7 @@ class MoveQueue(QueueControl):
                     await self._wait_for_postponed(run)
                 elif not self._state.wave():
                     await self.changed.wait()
-                elif wave := self._list_ready(path):
+                elif wave := self._list_ready(moves):
                     self._update_item(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
                     await self._run_wave(run, wave)
                 else:
@@ -155,10 +150,9 @@ class MoveQueue(QueueControl):
         if self._error is not None:
             raise self._error
 
-    def _list_ready(self, path: SafePath) -> list[QueueItem]:
-        """Return the ready moves at the front of the queue that belong to this confirmation
-        (`path`)."""
-        return [*takewhile(lambda item: self._paths[item.vm] is path, self._state.ready)]
+    def _list_ready(self, moves: Collection[Move]) -> list[QueueItem]:
+        """Return those of these moves that are ready, and at the front of the queue."""
+        return [*takewhile(lambda item: item.move in moves, self._state.ready)]
 
     async def _wait_for_postponed(self, run: Run) -> None:
         """Check whether the guests of the postponed moves are still busy. Make each move ready if
@@ -189,7 +183,7 @@ class MoveQueue(QueueControl):
             self._update_item(replace(item, state=ItemState.QUEUED, text=""))
         self._unmark_sent()
         if self._state.stopped is not None:
-            self._halt(self._state.stopped)
+            self.halt(self._state.stopped)
 
     def _unmark_sent(self) -> None:
         """Mark the waiting moves as no longer being in the CIB."""
@@ -206,7 +200,7 @@ class MoveQueue(QueueControl):
             return
         if not isinstance(refusal, MoveRefused):  # The next move would fare no better.
             self._refuse(waiting[0], refusal)
-            self._halt(f"the move of {waiting[0]} was refused")
+            self.halt(f"the move of {waiting[0]} was refused")
             return
         # A move that takes other VMs along is sent alone.
         vm = refusal.vm if refusal.vm in waiting else waiting[0]
@@ -218,7 +212,7 @@ class MoveQueue(QueueControl):
         else:
             self._refuse(vm, refusal)
         if self._state.stopped is not None:
-            self._halt(self._state.stopped)
+            self.halt(self._state.stopped)
 
     def _refuse(self, vm: str, refusal: Refused) -> None:
         """Skip the move of this VM, and keep the refusal for the last line."""
@@ -312,7 +306,7 @@ class MoveQueue(QueueControl):
     def _fail_check(self, error: VmferryError) -> None:
         """Stop the queue for an error that belongs to no single move."""
         self._error = self._error or error
-        self._halt("the check of the guests has failed")
+        self.halt("the check of the guests has failed")
 
     async def _move(self, run: Run, wave: Wave) -> None:
         """Carry out the moves of one CIB write, and start a background check that no guest was
@@ -380,7 +374,7 @@ class MoveQueue(QueueControl):
         tied = filter(None, map(run.cluster.vm, run.safeguards.tied))
         if run.supervisor.list_setbacks() or any(map(blocking_migration, tied)):
             self._error = WorkflowFailed("a VM that had to move along did not arrive")
-            self._halt("a migration failed")
+            self.halt("a migration failed")
         return had_rescue
 
     # For `SentMoves`
@@ -410,7 +404,7 @@ class MoveQueue(QueueControl):
         if self._is_pending(vm):
             self._update_item(replace(self._state.item(vm), is_sent=False))
         if self._state.stopped is not None:
-            self._halt(self._state.stopped)
+            self.halt(self._state.stopped)
 
     async def on_failure(self, vm: str, error: VmferryError) -> None:
         """Postpone a move that has failed only because its guest was busy. Otherwise stop the
@@ -464,4 +458,4 @@ class MoveQueue(QueueControl):
         else:
             self._end_item(vm, ItemState.FAILED, str(error))
         self._error = join_errors([self._error, error]) if self._error else error
-        self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
+        self.halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")

@@ -56,7 +56,7 @@ from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.abandoned import revert_left_behind
 from backends.operations.workflows.evacuation.plan import EvacuationPlan
 from backends.operations.workflows.evacuation.run import Evacuation
-from backends.operations.workflows.move.queue import MoveQueue, within
+from backends.operations.workflows.move.queue import MoveQueue
 from backends.operations.workflows.move.returns import plan_returns
 from backends.operations.workflows.reboot.boot_id import (
     require_boot_id,
@@ -521,9 +521,9 @@ class _Round:
         targets = {move.vm: move.node for move in moves}
         async with self._supervise([constraint_commands.moves(targets)]) as run:
             advised = partial(advise, context)
-            queue = MoveQueue(self._backend, moves, within(run), advised=advised, may_skip=True)
+            queue = MoveQueue(self._backend, moves, advised=advised, may_skip=True)
             self._on_queue(queue)
-            await queue.run(self._report)
+            await queue.run(run)
         skipped = queue.state.having(ItemState.SKIPPED)
         stays = {each.vm: Stay(each.move.node, each.text, is_fault=True) for each in skipped}
         return stays | find_held(self._backend.cluster, {vm: targets[vm] for vm in stays})

@@ -13,6 +13,7 @@ from backends.model.commands import power_commands
 from backends.model.errors import ClusterStopped
 from backends.model.overview import Fate, Row
 from backends.model.plan import Action, ActionKind, Command
+from backends.model.power import SHUTDOWN_RUN
 from backends.model.replace import replace
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
@@ -63,9 +64,9 @@ def draft_shutdown(context: Context, plan: ShutdownPlan) -> ShutdownProposal:
         name="",
         title="Shut down the cluster",
         label="Shut down",
-        doing=DOING["shutdown-cluster"],
+        doing=DOING[SHUTDOWN_RUN],
         work=Work(version=context.backend.cluster.version),
-        traits=Traits(stops_cluster=True),
+        traits=Traits(stops_cluster=True, power_run=SHUTDOWN_RUN),
         stakes=Stakes(hazard="shut down the cluster", words=("SHUTDOWN",)),
     )
 

@@ -16,7 +16,15 @@ from backends.model.replace import replace
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete
-from backends.operations.planning.proposal import Briefing, Context, Proposal, Remark, VmTable, Work
+from backends.operations.planning.proposal import (
+    Briefing,
+    Context,
+    Proposal,
+    Remark,
+    Traits,
+    VmTable,
+    Work,
+)
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import DOING
@@ -104,6 +112,7 @@ async def _propose(
         title="Start the cluster",
         label="Start",
         doing=DOING[KIND],
+        traits=Traits(power_run=KIND),
         work=Work(commands=plan.commands, version=cluster.version),
         table=VmTable(
             rows=() if refusal else tuple(_list_rows(cluster, plan, targets)),

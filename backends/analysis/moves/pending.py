@@ -1,0 +1,46 @@
+"""The moves that run or wait, and the memory that the nodes will have after them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from backends.analysis.moves.capacity import Capacity
+from backends.analysis.moves.queue import ItemState, QueueState
+from backends.model.cluster import Cluster
+from backends.model.replace import replace
+
+
+def list_pending(cluster: Cluster, queue: QueueState | None) -> dict[str, str]:
+    """Return the target of each VM that migrates, is queued, or comes along with a queued one."""
+    targets = {each.vm: each.target for each in cluster.migrations if each.target}
+    for item in queue.having(ItemState.RUNNING, ItemState.QUEUED) if queue else ():
+        targets.update(item.move.companions)
+        targets[item.vm] = item.move.node
+    return targets
+
+
+def expect_memory(cluster: Cluster, pending: Mapping[str, str]) -> Cluster:
+    """Return the cluster with the memory that its nodes use once these VMs are on their targets."""
+    if not pending:
+        return cluster
+    capacity = Capacity(cluster)
+    for name, target in pending.items():
+        vm, migration = cluster.vm(name), cluster.migration(name)
+        copied = (migration.percent or 0) / 100 if migration else 0
+        if vm is None or vm.node is None or vm.node == target or copied == 1:
+            continue
+        if vm.on_huge_pages and migration is not None and migration.total_bytes:
+            copied = 1  # QEMU has reserved them all on the target.
+        capacity.vacate(vm, vm.node)
+        capacity.occupy(vm, target)
+        capacity.vacate(vm, target, share=copied)  # The target's figure includes that already.
+
+    nodes = {node.name: node for node in cluster.nodes}
+    for change in capacity.list_changes():
+        node = nodes[change.node]
+        if change.huge_pages:
+            nodes[node.name] = replace(node, free_huge_pages_bytes=change.free_after)
+        elif node.memory_used_bytes is not None:
+            used_bytes = node.memory_used_bytes + (change.added or 0)
+            nodes[node.name] = replace(node, memory_used_bytes=used_bytes)
+    return replace(cluster, nodes=tuple(nodes.values()))
