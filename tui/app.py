@@ -19,8 +19,9 @@ from textual.driver import Driver
 from textual.drivers.linux_driver import LinuxDriver
 from textual.filter import LineFilter
 from textual.reactive import var
-from textual.worker import Worker
+from textual.worker import Worker, WorkerFailed
 
+from backends.aio.race import cancel
 from backends.analysis.health.events import Event
 from backends.backend import Backend
 from backends.journal.store import Journal
@@ -30,6 +31,7 @@ from backends.model.keys import use_keys
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.prompts import Prompt
 from tui.actions.menu import ActionMenu
+from tui.bugs import describe_bug, save_bug
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen, own_bindings
 from tui.dialogs.modal import Modal
@@ -51,7 +53,7 @@ from tui.terminal import notifications
 from tui.terminal.diff import DiffOutput
 from tui.terminal.filters import filters
 from tui.terminal.key_queue import Acted, TypedAhead
-from tui.terminal.signals import JobControlDriver
+from tui.terminal.signals import InputFailed, JobControlDriver
 from tui.terminal.throttle import RedrawLimiter
 from tui.themes import DARK, LIGHT, OURS, choose_theme
 from tui.views.registry import VIEWS
@@ -74,6 +76,9 @@ QUICK_S = 0.05
 
 NOT_REACHABLE = 3
 """The exit code if there never was a connection. Scripts rely on it."""
+
+INTERRUPTED = 130
+"""The exit code if the terminal has hung up."""
 
 
 class VmferryApp(App[None]):
@@ -126,6 +131,11 @@ class VmferryApp(App[None]):
         super().__init__()
         use_keys(keys or {})
         self.backend = backend
+        self.journal = journal
+        self.screen_lost = asyncio.Event()
+        """Set if a hang-up or a bug ends the app. The backend then stays open."""
+        self.bug_report: Sequence[str] = ()
+        """The lines to print if a bug has ended the app."""
         self._cluster_title = title or "the cluster"
         self._main = MainScreen(backend, journal, self._cluster_title, clock)
         self._main.controller.runner.policy = policy
@@ -233,6 +243,16 @@ class VmferryApp(App[None]):
         self._has_first_screen.set()
 
     async def _ask_for_login(self, prompt: Prompt) -> str:
+        """Without a screen the answer is empty, since an open question holds up all logins."""
+        asking = asyncio.create_task(self._show_login(prompt))
+        losing = asyncio.create_task(self.screen_lost.wait())
+        try:
+            await asyncio.wait([asking, losing], return_when=asyncio.FIRST_COMPLETED)
+            return "" if losing.done() else asking.result()
+        finally:
+            await cancel(asking, losing)
+
+    async def _show_login(self, prompt: Prompt) -> str:
         from tui.dialogs.login import LoginDialog  # late: most logins ask nothing
 
         await self._has_first_screen.wait()
@@ -328,7 +348,52 @@ class VmferryApp(App[None]):
         if self._opened.is_set():
             self._last_viewed.note(self._cluster_name, self._clock())
             await self._main.controller.runner.wait_for_recalls()
-        await self.backend.close()
+        if not self.screen_lost.is_set():
+            await self.backend.close()
+
+    def hang_up(self) -> None:
+        """End because the terminal is gone."""
+        if self.return_code is None:
+            self._lose_screen()
+            self.exit(return_code=INTERRUPTED)
+
+    @on(InputFailed)
+    def _input_failed(self, event: InputFailed) -> None:
+        if not isinstance(event.error, OSError):
+            raise event.error
+        self.hang_up()
+
+    def note_bug(self, error: BaseException) -> None:
+        """Save the traceback of the bug that ends the app. Further errors follow from the first."""
+        if self.return_code is None:  # Otherwise the app was ending anyway.
+            self._lose_screen()
+        if not self.bug_report:
+            self.bug_report = (f"vmferry: {describe_bug(error)}", f"  → {save_bug(error)}")
+
+    def _handle_exception(self, error: Exception) -> None:
+        """Textual calls this private method with each error that ends the app."""
+        self.note_bug(error.error if isinstance(error, WorkerFailed) else error)
+        super()._handle_exception(error)
+
+    def _fatal_error(self) -> None:
+        """End silently. Textual's private method would print all local variables."""
+        self.panic()
+
+    def _lose_screen(self) -> None:
+        """Interrupt all actions now, however long Textual takes to close."""
+        self.workers.cancel_all()
+        self.screen_lost.set()
+
+    @property
+    def can_have_acted(self) -> bool:
+        """Whether it has connected, and may change the cluster."""
+        return self._opened.is_set() and self.backend.writer is not None
+
+    async def wait_for_actions(self) -> None:
+        """Wait until the interrupted actions have ended and unlocked their journal entries."""
+        runner = self._main.controller.runner
+        await runner.wait_for_recalls()
+        await runner.wait_for_recalls()  # A recall that has used up its time is only ending now.
 
     def action_step_history(self, towards: int) -> None:
         screen, chosen = self.screen, Selection()

@@ -10,10 +10,12 @@ from msgspec import Struct
 from backends.analysis.op_history import Call, calls
 from backends.backend import Backend
 from backends.journal.intents import (
+    FixIntent,
     NodeIntent,
     PowerIntent,
     RebootIntent,
     UnknownIntent,
+    UnstandbyIntent,
     VMIntent,
 )
 from backends.journal.store import Intent, Journal, JournalEntry, NotResumable, recognizes
@@ -112,6 +114,28 @@ def find_interrupted(backend: Backend, journal: Journal, *, can_ask: bool = Fals
             left_alone.append(NotResumable(entry.path, why))
     entries.sort(key=lambda entry: spec_of(entry.intent).order)
     return Interrupted(tuple(entries), tuple(left_alone), tuple(unproven))
+
+
+def find_under_way(backend: Backend, journal: Journal) -> list[list[JournalEntry]]:
+    """Lock the interrupted workflows that can be finished without beginning anything new. Return
+    the entries of each operation, in the order in which they are to be finished."""
+    by_run: dict[str | None, list[JournalEntry]] = {}
+    for entry in sorted(journal.interrupted(), key=lambda entry: spec_of(entry.intent).order):
+        if _began_here(backend.cluster, entry) and _begins_nothing(entry):
+            by_run.setdefault(entry.intent.run, []).append(entry)
+        else:
+            entry.release()
+    return list(by_run.values())
+
+
+def _begins_nothing(entry: JournalEntry) -> bool:
+    """Return whether `resume` would only complete, or clean up after, what has been sent."""
+    intent = entry.intent
+    if isinstance(spec_of(intent).finish, str) or waits(intent):
+        return False
+    if isinstance(intent, FixIntent | UnstandbyIntent):  # These would send their first command.
+        return any(note.command for note in entry.notes)
+    return True
 
 
 def _why_left_alone(intent: Intent, began_here: bool | None, *, can_ask: bool) -> str | None:

@@ -143,10 +143,14 @@ class Terminal:
         termios.tcflow(theirs, termios.TCOOFF)
         os.close(theirs)
 
-    def hang_up(self) -> int:
-        """Go away, as a lost connection does; the exit code of the program."""
+    def close(self) -> None:
+        """Go away, as a lost connection does."""
         os.close(self._ours)
         self._ours = os.open(os.devnull, os.O_RDONLY)
+
+    def hang_up(self) -> int:
+        """Close the terminal; the exit code of the program."""
+        self.close()
         return self.process.wait(timeout=PATIENCE_S)
 
     def end(self) -> int:

@@ -64,11 +64,10 @@ def run_command_line(
         return _fail(args, what, fix or f"see `{_help_of(error)}`", ExitCode.USAGE)
     except click.Abort:
         return ExitCode.INTERRUPTED
-    except Exception as error:
-        logging.exception("a bug in vmferry")
-        what = f"a bug in vmferry: {type(error).__name__}: {error}"
-        fix = "run it again with --log FILE, and report the bug with that file"
-        return _fail(args, what, fix, ExitCode.FAILED)
+    except Exception as error:  # noqa: BLE001  its traceback is saved
+        from tui.bugs import describe_bug, save_bug  # late: it would slow down each start
+
+        return _fail(args, describe_bug(error), save_bug(error), ExitCode.FAILED)
 
 
 def _fail(args: Sequence[str], what: str, fix: str | None, code: int) -> int:

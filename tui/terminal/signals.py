@@ -14,6 +14,15 @@ import termios
 from contextlib import suppress
 
 from textual.drivers.linux_driver import LinuxDriver
+from textual.message import Message
+
+
+class InputFailed(Message):
+    """The thread that reads the terminal has ended with an error."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__()
+        self.error = error
 
 
 class JobControlDriver(LinuxDriver):
@@ -29,6 +38,13 @@ class JobControlDriver(LinuxDriver):
         self._wait_for_foreground()
         super().start_application_mode()  # type: ignore[no-untyped-call]
         self._has_terminal = True
+
+    def run_input_thread(self) -> None:
+        """Tell the app about an error. Textual would end it as if the operator had quit."""
+        try:
+            super().run_input_thread()
+        except Exception as error:  # noqa: BLE001  the app gets every error
+            self.send_message(InputFailed(error))
 
     def disable_input(self) -> None:
         """Textual calls this when it suspends the app, and when it begins to close it."""
