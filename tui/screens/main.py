@@ -12,9 +12,11 @@ from textual.app import ComposeResult
 from textual.binding import BindingType
 from textual.containers import Container, VerticalScroll
 from textual.content import Content
+from textual.events import Key
 from textual.geometry import Offset
 from textual.reactive import var
 from textual.timer import Timer
+from textual.widgets import Input
 from textual.worker import Worker, WorkerState
 
 from backends.analysis.health.problems import Problem, ProblemKind
@@ -34,13 +36,14 @@ from tui.dialogs.errors import report_worker_error
 from tui.dialogs.screen import StackedScreen
 from tui.screens.controller import Controller
 from tui.screens.keys import KEYS, help_screen, offered
+from tui.screens.stray_name import StrayName
 from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor
 from tui.session.guests import ADDRESS
 from tui.session.logs import LogSubject
 from tui.session.tasks import TaskList, memory_chart
 from tui.ui import ScreenInterface
-from tui.views.base import SelectionChanged
+from tui.views.base import SelectionChanged, Tab
 from tui.views.board import BoardView
 from tui.views.commands import CommandsView
 from tui.views.doctor import FindingsView
@@ -55,6 +58,7 @@ from widgets.bars.tasks import MessageLine, TaskPanel
 from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
 from widgets.base.content import styled
 from widgets.base.event_line import event_line, headline
+from widgets.base.keymap import bound_key
 from widgets.base.marks import Tone, problem_mark
 from widgets.base.selection import Selection
 from widgets.board import Board
@@ -63,6 +67,8 @@ from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press {} to remove the marks of rebooted guests."
+_NOT_PICKED_UP = "No VM was picked up, so what you type is ignored until Enter or Esc."
+_NOT_MOVED = "No VM was picked up, so nothing is moved."
 _ANSWER_S = 15.0
 _RESULT_S = 8.0
 _DETAILS_CELLS = 46
@@ -114,6 +120,7 @@ class MainScreen(StackedScreen[None]):
         )
         self.switcher = ViewSwitcher(self.controller.views)
         self._title_text = title
+        self._stray_name = StrayName()
         self._task_list = TaskList(
             self.controller.runner, self.controller.reboot, self.controller.power
         )
@@ -358,6 +365,33 @@ class MainScreen(StackedScreen[None]):
 
     # Keys
 
+    def withholds(self, key: Key) -> bool:
+        """Return whether the key is part of a node's name, although no VM was picked up."""
+        if self._shown is None or isinstance(self.focused, Input):
+            return False
+        nodes = (node.name for node in self.cluster.nodes)
+        if self._stray_name.takes(key, nodes, is_dragging=bool(self.board.dragging)):
+            self._explain_withheld_key(is_last=key.key == "enter")
+            return True
+        has_vms = self.switcher.view.TAB in (Tab.BOARD, Tab.LIST)
+        if key.key == bound_key("m") or (key.key == "space" and has_vms):
+            self._stray_name.expect()
+        return False
+
+    def _explain_withheld_key(self, *, is_last: bool) -> None:
+        """Add a line to the answer that is shown, which may say why nothing was picked up."""
+        shown = self.query_one(MessageLine).answer
+        lines = shown.split() if shown else []
+        others = [line for line in lines if line.plain not in (_NOT_PICKED_UP, _NOT_MOVED)]
+        text = styled(_NOT_MOVED if is_last else _NOT_PICKED_UP, Tone.WARN)
+        self._answer(Content("\n").join([*others[-1:], text]), _RESULT_S)
+
+    def on_click(self) -> None:
+        self._stray_name.forget()
+
+    def on_board_dropped(self) -> None:
+        self._stray_name.forget()
+
     def action_start(self, name: str) -> None:
         self._begin(self.controller.target(name, self.cluster, self.selection), name)
 
@@ -447,6 +481,8 @@ class MainScreen(StackedScreen[None]):
         self.app.push_screen(menu, partial(self._begin, self.selection))
 
     def _begin(self, chosen: Selection, name: str | None) -> None:
+        if name == PICK_UP.name:
+            self._stray_name.expect()
         if name == PICK_UP.name and self.cluster.history_position is None:
             self.go_to(chosen)  # where the nodes are to drop it on
         if name is not None:

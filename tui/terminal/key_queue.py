@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from textual import events
 from textual.app import App
@@ -34,6 +34,14 @@ class Acted(Message):
         self.key = key
 
 
+@runtime_checkable
+class WithholdsKeys(Protocol):
+    """A screen that sees each key before its widgets and bindings do."""
+
+    def withholds(self, key: events.Key) -> bool:
+        """Return whether the key must not act."""
+
+
 class TypedAhead:
     """Keys that have not acted yet, the first of them on its way.
 
@@ -52,6 +60,8 @@ class TypedAhead:
         self._searches = searches
         self._keys: deque[tuple[events.Key, Screen[object]]] = deque()
         """With the screen on which each was typed."""
+        self._receiver: DOMNode | None = None
+        """The widget that got the first key, until `Acted` has come back from it."""
 
     async def take(self, key: events.Key) -> None:
         """Deliver a key when its turn comes."""
@@ -62,6 +72,11 @@ class TypedAhead:
     def acted(self, key: events.Key) -> None:
         """The key has acted. The next one follows after what that has started, such as a focus
         change."""
+        receiver, self._receiver = self._receiver, None
+        has_next = len(self._keys) > 1 and len(self._app.screen_stack) == 1
+        # A binding may only have posted a message, as the List's `m` does. Follow that, too.
+        if has_next and receiver is not None and receiver.post_message(Acted(key)):
+            return
         self._app.call_later(self._acted, key)
 
     async def _acted(self, key: events.Key) -> None:
@@ -86,7 +101,11 @@ class TypedAhead:
 
     async def _pass_first_on(self) -> None:
         (key, _), screen = self._keys[0], self._app.screen
+        if isinstance(screen, WithholdsKeys) and screen.withholds(key):
+            self._app.call_later(self._acted, key)
+            return
         receiver = await self._pass_on(key)
+        self._receiver = None if screen.is_modal else receiver
         receiver.post_message(Acted(key))
 
         async def give_up(waits: int) -> None:
