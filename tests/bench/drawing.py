@@ -41,7 +41,7 @@ class Cost:
 
 def rows(nodes: int, vms: int, rest_s: float) -> Iterator[Row]:
     """One size of the demo, and the empty app beside it."""
-    demo = [str(VMFERRY), "demo", "--nodes", str(nodes), "--vms", str(vms)]
+    demo = [str(VMFERRY), "demo", "--scenario", "busy", "--nodes", str(nodes), "--vms", str(vms)]
     size = f"{nodes} nodes, {vms} VMs"
     with tempfile.TemporaryDirectory() as home:
         environment = {"PATH": os.environ["PATH"], "HOME": home}

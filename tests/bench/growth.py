@@ -20,7 +20,16 @@ HOUR_S = 60.0
 
 def rows() -> Iterator[Row]:
     size = f"{NODES} nodes, {VMS} VMs"
-    argv = ["demo", "--nodes", str(NODES), "--vms", str(VMS), "--speed", str(SPEED)]
+    argv = [
+        "demo",
+        "--scenario=busy",
+        "--nodes",
+        str(NODES),
+        "--vms",
+        str(VMS),
+        "--speed",
+        str(SPEED),
+    ]
     with tempfile.TemporaryDirectory() as home:
         environment = {"PATH": os.environ["PATH"], "HOME": home}
         with Terminal([str(VMFERRY), *argv], environment, columns=200, lines=50) as board:

@@ -310,6 +310,12 @@ def _unfit(world: World) -> Script:
     return _calm(world)
 
 
+def furnish_plain_demo(world: World) -> None:
+    """Give a calm cluster an earlier migration to estimate from, and a domain to adopt."""
+    world.live_through(_moved_earlier(world))
+    add_newcomer(world)
+
+
 def add_newcomer(world: World) -> None:
     """A domain that somebody has started by hand on the last node."""
     start_by_hand(world.state, "wiki", list(world.state.hosts)[-1])

@@ -88,3 +88,16 @@ def test_no_script_reads_live_for_a_move_that_will_fail(vmferry, options, verdic
     demo = ("demo", "--speed", "50", "--scenario", "unfit")
     plan = json.loads(vmferry(*demo, "preview", "web1", "bravo", "--json", *options).out)
     assert (plan["verdict"], plan["expected_failures"]) == (verdict, ["web1"])
+
+
+def test_nobody_else_moves_a_vm_in_the_plain_demo(monkeypatch: pytest.MonkeyPatch) -> None:
+    shown = []
+    monkeypatch.setattr(demo, "need_terminal", lambda: None)
+    monkeypatch.setattr(launcher, "show_board", lambda backend, *_, **__: shown.append(backend))
+    monkeypatch.setattr("sys.argv", ["vmferry", "demo"])
+    with pytest.raises(SystemExit):
+        main()
+    world = shown[0].world
+    before = [vm.node for vm in world.cluster().vms]
+    world.advance(300)
+    assert [vm.node for vm in world.cluster().vms] == before

@@ -15,7 +15,7 @@ import click
 from click.core import ParameterSource
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
-from backends.clusters.simulated.scenarios import add_newcomer
+from backends.clusters.simulated.scenarios import furnish_plain_demo
 from backends.journal.store import Journal
 from backends.model.errors import Unknown
 from backends.model.replace import replace
@@ -205,10 +205,10 @@ def demo(
     from tui.cli.launcher import show_board
     from tui.tour import TourApp
 
-    backend = SimulatedBackend(nodes, vms, seed, speed, scenario, read_only=target.read_only)
+    backend = SimulatedBackend(nodes, vms, seed, speed, scenario or "calm", target.read_only)
     backend.restores_power = True
-    if scenario is None and not tour:
-        add_newcomer(backend.world)
+    if scenario is None:
+        furnish_plain_demo(backend.world)
     with journal_directory() as directory:
         return show_board(
             backend,
