@@ -68,7 +68,8 @@ class FailbackService:
             vms = tuple(await find_returns(self._runner.context, node, former.away))
         except VmferryError as error:
             if is_news:
-                self._runner.warn(str(error), f"It is not known which VMs can return to {node}")
+                title = f"It is not known which VMs can return to {node}"
+                ui.notify(str(error), title, severity="warning")
             return
         self._offers[node] = vms
         ui.redraw()
