@@ -260,7 +260,15 @@ class Board(ScrollView, can_focus=True):
         self._model.place(
             self.size, head_lines, self.count_covered_lines(), steady=bool(self.dragging)
         )
-        self.virtual_size = self._model.extent
+        extent = self._model.extent
+        if kept := self._model.keep_scroll(self.scroll_offset.y):
+            extent = extent.with_height(max(extent.height, kept + self.size.height))
+        self.virtual_size = extent
+
+    def validate_scroll_y(self, value: float) -> float:
+        """Textual would scroll back as soon as the board grows, before `_place` has seen that."""
+        kept = self._model.keep_scroll(round(min(value, self.scroll_y))) if value else 0
+        return max(super().validate_scroll_y(value), kept)
 
     def _moved(self) -> None:
         """Everything has a new place: Textual asks for all lines."""

@@ -46,6 +46,7 @@ class BoardModel:
         self._held: Layout | None = None
         self.pointed_at: str | None = None
         """The node under the mouse."""
+        self._is_refilled = False
         self._uncovered = NO_LAYOUT
         """The layout if tasks took no lines."""
         self._arranged_for: object = None
@@ -113,6 +114,13 @@ class BoardModel:
         """Cards of one column that fit on a screen."""
         return max(1, (self.view.height - self.layout.head_height) // self.layout.pitch)
 
+    def keep_scroll(self, scroll_y: int) -> int:
+        """Return how far the board stays scrolled under the mouse when tasks give lines back.
+        At most half of the room may be left empty for that."""
+        if self.pointed_at is None or not self._is_refilled:
+            return 0
+        return max(0, min(scroll_y, self.layout.height - self.room.height // 2))
+
     def fits(self, size: Size) -> bool:
         """Whether the layout was made for a widget of that size, or the widget is hidden."""
         return size == self._size or not size.area
@@ -137,7 +145,8 @@ class BoardModel:
         scene, counts = self.scene, self._count_cards()
         lines = self.room.height - (scene.tray is not None)
         wanted = (self.room, head_lines, self.pitch, scene.nodes, self.text)
-        if wanted == self._arranged_for and (steady or self._holds_still):
+        self._is_refilled = wanted == self._arranged_for and (steady or self._holds_still)
+        if self._is_refilled:
             shown = [0 if row in self._folded else count for row, count in enumerate(counts)]
             fixed = scene.index(self.pointed_at) if self.pointed_at else None
             layout, view = refill(self._uncovered, lines, shown, fixed or 0)

@@ -109,6 +109,28 @@ async def test_no_card_moves_when_tasks_take_lines(journal, size, monkeypatch) -
         assert places() == before
 
 
+async def test_tasks_scroll_nothing_under_the_mouse(journal, monkeypatch) -> None:
+    async with at_the_app(SimulatedBackend(4, 48, 1, 0, "calm"), journal, (80, 24)) as operator:
+        board, height = operator.board, operator.board.size.height
+
+        async def show_tasks(count: int) -> None:
+            tasks = [Task(("working", Tone.BUSY))] * count
+            monkeypatch.setattr(TaskList, "current", lambda *_: tasks)
+            await operator.until(lambda: board.size.height == height - count, "resized")
+            await operator.pilot.pause()
+
+        await operator.press("end")
+        await operator.pilot.hover(board, (25, 6))
+        await show_tasks(7)
+        assert board.scroll_y == 0
+        board.scroll_to(y=4, animate=False, immediate=True)
+        await show_tasks(0)
+        assert board.scroll_y == 4
+        assert board.allow_vertical_scroll
+        await operator.pilot.hover(offset=(40, 0))
+        await operator.until(lambda: board.scroll_y == 0, "scrolled back")
+
+
 async def test_columns_of_unequal_width_show_the_same_facts(journal) -> None:
     async with at_the_app(SimulatedBackend(4, 8, 1, 0, "calm"), journal) as operator:
         for width in range(104, 132, 4):

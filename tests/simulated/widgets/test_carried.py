@@ -56,7 +56,7 @@ async def test_the_slot_has_verdict_memory_and_forecast_and_hides_no_card() -> N
         _, y = place_of(hands, "╭ web01 · 1 GiB")
         for line, text in enumerate(("✔ LIVE", "36→37/256 GiB", "takes about 12 s"), y + 1):
             assert text in hands.lines()[line]
-        assert place_of(hands, "● web02")[1] > y + 3, "it has made way"
+        assert place_of(hands, "● web02")[1] < y, "an arrival goes to the end"
         for card in hands.board.viewport.scene.columns[1].cards:
             assert f"● {card.vm.id}" in hands.screen_text()
         await hands.press("right")
