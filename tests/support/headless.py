@@ -6,16 +6,20 @@ import asyncio
 
 import pytest
 from textual._compositor import Compositor
+from textual.color import Color
 from textual.css.model import RuleSet
 from textual.css.styles import RenderStyles
 from textual.css.stylesheet import Stylesheet
 from textual.dom import DOMNode
 from textual.pilot import Pilot
+from textual.renderables.blank import Blank
+from textual.screen import Screen
 
 _FRAMES_S = 0.05
 """Three frames: a change, its layout, and what is called after that."""
 _INSTANT_S = 0.001
 
+_render_update = Compositor.render_update
 _parse_rules = Stylesheet._parse_rules
 _parsed: dict[object, list[RuleSet]] = {}
 
@@ -82,3 +86,14 @@ def headless(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) ->
     if not request.node.get_closest_marker("painted"):
         monkeypatch.setattr(Compositor, "render_update", _paint_nothing)
         monkeypatch.setattr(Stylesheet, "_process_component_classes", _style_components_on_demand)
+
+
+def _draw_without_dimming(screen: Screen[object], color: Color) -> Blank:
+    screen._compositor.render_strips()
+    return Blank(color)
+
+
+def draw_each_frame(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run all code that draws, at half the cost of `painted`. What a dialog covers is not shown."""
+    monkeypatch.setattr(Compositor, "render_update", _render_update)
+    monkeypatch.setattr("textual.screen.BackgroundScreen", _draw_without_dimming)

@@ -81,3 +81,14 @@ async def test_a_click_on_a_command_that_has_just_left_the_palette(backend, jour
         palette.query_one(OptionList).clear_options()
         await operator.pilot.pause()
         assert operator.app.screen is palette
+
+
+async def test_a_click_on_a_line_that_has_just_been_removed(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.app.push_screen(Dialog("new", Content("some words")))
+        await operator.until_sees("some words")
+        at = operator.at("some words")
+        await operator.app.get_widget_at(*at)[0].remove()
+        send(operator.app, *click(at))
+        await operator.pilot.pause()
+        assert operator.app.return_code is None
