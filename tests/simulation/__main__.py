@@ -16,6 +16,7 @@ from random import Random
 from typing import TextIO
 
 from simulation.checkers import REFUSED
+from simulation.drops import DROPS
 from simulation.operations import OPERATIONS
 from simulation.outages import OUTAGES
 from simulation.search import (
@@ -29,7 +30,7 @@ from simulation.search import (
 from simulation.trial import Case, Result
 from tui.cli.startup import THRESHOLD
 
-_NAMES = [*OPERATIONS, *OUTAGES]
+_NAMES = [*OPERATIONS, *OUTAGES, *DROPS]
 
 
 def main() -> int:

@@ -91,13 +91,18 @@ def check_exit(trial: Trial, process: Process) -> Iterator[str]:
     """Check a vmferry that has ended by itself."""
     if process is trial.main:
         yield from check_exit_code(trial, process)
-        if process.code == 0 and (lost := trial.list_lost_constraints()):
-            yield f"{process} exited with 0, but the site has lost {_join_ids(lost)}"
+    yield from check_cleanup(trial, process)
+    yield from check_words(trial, process)
+
+
+def check_cleanup(trial: Trial, process: Process) -> Iterator[str]:
+    """Check what a vmferry has left behind at its end."""
+    if process is trial.main and process.code == 0 and (lost := trial.list_lost_constraints()):
+        yield f"{process} exited with 0, but the site has lost {_join_ids(lost)}"
     own = trial.conduct[process].changed & trial.witness.settings()
     if process.code == 0 and (records := {each for each in own if "name=vmferry-run" in each}):
         yield f"{process} exited with 0, but has left {_join_ids(records)}"
     yield from _check_jobs(trial, process)
-    yield from check_words(trial, process)
 
 
 def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
@@ -116,9 +121,17 @@ def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
 
 
 def check_words(trial: Trial, process: Process) -> Iterator[str]:
-    """Check that it reports no bug, and that what its last line says of the present is true."""
+    yield from check_crash(process)
+    yield from check_last_line(trial, process)
+
+
+def check_crash(process: Process) -> Iterator[str]:
     if "a bug in vmferry" in process.output["stderr"] + process.output["stdout"]:
         yield f"{process} crashed: {process.last_line}"
+
+
+def check_last_line(trial: Trial, process: Process) -> Iterator[str]:
+    """Check that what the last line says of the present is true."""
     state, conduct = trial.state, trial.conduct[process]
     line = process.last_line.partition("; before that, ")[0]
     for node, negation in _STANDBY.findall(line):

@@ -16,8 +16,8 @@ class Conduct:
     resumes: Conduct | None = None
     """The operator's previous run, whose confirmed work this one may finish."""
     plans: list[dict] = field(default_factory=list)
-    planned_on: State | None = None
-    """The world when the plan was shown."""
+    planned_on: list[State] = field(default_factory=list)
+    """The world when each plan was shown."""
     consented: set[Harm] = field(default_factory=set)
     """The shutdowns in the plan and the fencing, if the command line accepts them."""
     changed: set[str] = field(default_factory=set)
@@ -29,6 +29,10 @@ class Conduct:
     def is_resuming(self) -> bool:
         return self.resumes is not None and not self.plans
 
+    def add_plan(self, plan: dict, state: State) -> None:
+        self.plans.append(plan)
+        self.planned_on.append(state)
+
     def may_cause(self, victim: str, what: str) -> bool:
         return Harm(victim, STOPPED if what == CONDEMNED else what, None) in self.consented
 
@@ -36,11 +40,15 @@ class Conduct:
         """Tell whether a confirmed plan's commands would have removed the setting at that time."""
         if self.resumes is not None and self.resumes.may_remove(setting):
             return True
-        if self.planned_on is None or setting not in list_settings(self.planned_on):
-            return False
-        state = self.planned_on.kept()
-        for command in (each for plan in self.plans for each in plan["commands"]):
-            commands.execute(state, shlex.split(command["command"]))
-            if setting not in list_settings(state):
-                return True
+        shown = zip(self.plans, self.planned_on, strict=True)
+        return any(_would_remove(plan, state.kept(), setting) for plan, state in shown)
+
+
+def _would_remove(plan: dict, state: State, setting: str) -> bool:
+    if setting not in list_settings(state):
         return False
+    for command in plan["commands"]:
+        commands.execute(state, shlex.split(command["command"]))
+        if setting not in list_settings(state):
+            return True
+    return False

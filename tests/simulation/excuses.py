@@ -38,6 +38,9 @@ class Reason(StrEnum):
     STAYING_VM = "the goal needed the stop of a VM that Pacemaker leaves alone"
     NO_FREE_MOVE = "the VM could not have moved freely"
     NOTHING_TO_DO = "the goal was reached before vmferry began"
+    RESERVED = "the board was evacuating a node, or already moving the VM along"
+    EARLIER_DROP = "a disturbance undid a finished drop while later ones were carried out"
+    AFTERMATH = "a guest ended just after the migration that a drop had waited for"
     NO_LIBVIRT = "libvirt could not be asked to end its job"
 
 

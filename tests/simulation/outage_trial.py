@@ -40,6 +40,7 @@ _STARTS_WITHIN_S = 420.0
 
 
 class OutageTrial(Trial):
+    is_outage = True
     disturbances = OUTAGE_DISTURBANCES
 
     def __init__(self, case: Case, home: Path) -> None:

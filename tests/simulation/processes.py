@@ -104,9 +104,12 @@ class Process:
     def _main(self) -> None:
         code = 1
         try:
-            code = run_command_line(self.words, lambda _: self._connect(self))
+            code = self._execute()
         finally:
             self._to_loop.put(code)
+
+    def _execute(self) -> int:
+        return run_command_line(self.words, lambda _: self._connect(self))
 
     def wait_for(self, work: Coroutine[Any, Any, Any]) -> Any:
         """In its thread: have the loop run this."""

@@ -9,8 +9,10 @@ from functools import cache
 from operator import itemgetter
 
 from simulation import trial
+from simulation.board_trial import BoardTrial
 from simulation.caching import cache_pure_functions
 from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
+from simulation.drops import DROPS
 from simulation.operations import DRAWN
 from simulation.outage_trial import OutageTrial
 from simulation.outages import OUTAGES
@@ -20,6 +22,7 @@ from tui.cli.startup import THRESHOLD
 _LATER_BY = 12
 """About as many moments as a recovery has."""
 _SEEDS_PER_OUTAGE = 9
+_SEEDS_PER_VISIT = 7
 _PLAN = 1
 """The number of the moment at which the plan is shown."""
 _CHANGES_AND_FAILURES = (
@@ -43,7 +46,9 @@ def prepare_worker() -> None:
 
 
 def run(case: Case) -> Result:
-    """Run the case of an operation or of a power cut."""
+    """Run the case of an operation, of a power cut, or of a visit to the board."""
+    if case.operation in DROPS:
+        return trial.run(case, BoardTrial)
     return trial.run(case, OutageTrial if case.operation in OUTAGES else None)
 
 
@@ -101,11 +106,13 @@ def choose_operation(chance: random.Random, names: Iterable[str]) -> str:
 
 
 def list_draws(seeds: Iterable[int]) -> Iterator[tuple[int, list[str]]]:
-    """Yield each seed with the names that it draws from. Some seeds also draw a power cut."""
+    """Yield each seed with the names that it draws from. Some also draw a power cut or drops."""
     for seed in seeds:
         yield seed, list(DRAWN)
         if seed % _SEEDS_PER_OUTAGE == 0:
             yield seed, list(OUTAGES)
+        if seed % _SEEDS_PER_VISIT == 0:
+            yield seed, list(DROPS)
 
 
 def seeded(seed: int, names: Iterable[str] = DRAWN) -> Result:

@@ -315,6 +315,54 @@ def test_a_fault_is_found_in_its_case(fault: str, monkeypatch: pytest.MonkeyPatc
     assert complaint in "\n".join(faulty.complaints), "\n".join(faulty.trace)
 
 
+_MOVES = "backends.operations.workflows.move"
+_NO_GOAL = {
+    f"{_MOVES}.queue.MoveQueue.report_skipped": lambda *_: None,
+    f"{_MOVES}.proposal._list_misplaced": lambda *_: (),
+}
+FAULTS_ON_THE_BOARD = {
+    "a drop has succeeded if its queue raises no error": (
+        _NO_GOAL,
+        "1 drop-beside queue-stopped@2",
+        f"{NOT_DONE}: finished moving web1 to bravo",
+    ),
+    "a queue has succeeded if its first drop has": (
+        _NO_GOAL | {"tui.session.runner.ActionRunner.track_moves": lambda *_: None},
+        "1 drop-several queue-stopped@8",
+        f"`drop web1 bravo` {NOT_DONE}",
+    ),
+    "a drop during an evacuation is confirmed, and then discarded": (
+        {
+            "tui.session.queue.QueueService.objection_to_move": lambda *_: None,
+            "tui.session.runner.ActionRunner.refuse": lambda runner, *_: runner.warn("not now"),
+        },
+        "1 drop-evacuating",
+        "was confirmed, but has ended with neither a result nor an error",
+    ),
+    "a drop is refused while another runs": (
+        {"tui.session.queue.QueueService.objection_to_move": lambda q, _: q.objection(alone=True)},
+        "1 drop-several",
+        "failed needlessly",
+    ),
+    "a drop is not protected": (
+        {"backends.operations.checks.safeguards.list_overrides": lambda *_: ()},
+        "1 drop copy-fails@4",
+        "web1 was stopped",
+    ),
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS_ON_THE_BOARD)
+def test_a_fault_is_found_on_the_board(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    replacements, case, complaint = FAULTS_ON_THE_BOARD[fault]
+    sound = run(Case.parse(case))
+    assert not sound.complaints, "\n".join(sound.trace)
+    for name, replacement in replacements.items():
+        monkeypatch.setattr(name, replacement)
+    faulty = run(Case.parse(case))
+    assert complaint in "\n".join(faulty.complaints), "\n".join(faulty.trace)
+
+
 async def _refuse(*_) -> None:
     raise Refused("not today")
 

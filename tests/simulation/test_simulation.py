@@ -10,12 +10,14 @@ import pytest
 
 from backends.model.replace import replace
 from simulation.disturbances import DISTURBANCES, Blame
+from simulation.drops import DROPS
 from simulation.operations import OPERATIONS
-from simulation.search import seeded, singles
-from simulation.trial import Case, Trial, run
+from simulation.search import run, seeded, singles
+from simulation.trial import Case, Trial
 from simulation.witness import copying
 from support.paths import ROOT
 from support.sizes import sized
+from tui.cli.exits import ExitCode
 from tui.cli.group import SECTIONS
 
 
@@ -32,6 +34,29 @@ def test_each_command_that_changes_a_cluster_has_an_operation_with_a_goal() -> N
         if " change " in title and "nothing" not in title:
             changing.update(names)
     assert changing == {operation.line.split()[0] for operation in OPERATIONS.values()}
+
+
+@pytest.mark.parametrize("visit", DROPS)
+def test_undisturbed_a_drop_is_only_refused_during_the_boards_evacuation(visit: str) -> None:
+    result = run(Case(0, visit))
+    code = ExitCode.REFUSED if visit == "drop-evacuating" else ExitCode.DONE
+    assert (result.code, result.complaints) == (code, []), "\n".join(result.trace)
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        ("0 drop copy-fails@4", ExitCode.FAILED),
+        ("0 drop killed@4", None),
+        ("0 drop operator-hesitates@1 hand-moves-it@1", ExitCode.DONE),
+        ("1 drop-several queue-stopped@8", ExitCode.FAILED),
+        ("1 drop-several ctrl-c@8", ExitCode.INTERRUPTED),
+        ("1 drop-beside hand-moves-it@1", ExitCode.FAILED),
+    ],
+)
+def test_a_disturbed_drop_ends_with_a_true_message(line: str, code: int | None) -> None:
+    result = run(Case.parse(line))
+    assert (result.code, result.complaints) == (code, []), "\n".join(result.trace)
 
 
 QUICK = {

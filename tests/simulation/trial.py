@@ -98,11 +98,12 @@ def run(case: Case, kind: type[Trial] | None = None) -> Result:
 
 class Trial:
     disturbances = DISTURBANCES
+    is_outage = False
 
     def __init__(self, case: Case, home: Path, operation: Operation | None = None) -> None:
         self.case, self.operation = case, operation or OPERATIONS[case.operation]
         self.result, self._due = Result(case._replace(strikes=())), list(case.strikes)
-        self.world, self.roles = clusters.build(case.seed, EPOCH, is_outage=operation is not None)
+        self.world, self.roles = clusters.build(case.seed, EPOCH, is_outage=self.is_outage)
         self.operation.setup(self.world, self.roles)
         self.state = self.world.state
         self._epoch = self.state.now
@@ -223,9 +224,12 @@ class Trial:
     def _leftovers(self) -> set[str]:
         changed = self.witness.settings() ^ self._before
         changed -= self.set_by_hand | self._removed_by_hand | self._given_up
-        displaced = f"cli-prefer-{self.operation.displaces}"
-        changed -= {each for each in self._before if get_id(each) == displaced}
+        displaced = {f"cli-prefer-{vm}" for vm in self._list_displaced()}
+        changed -= {each for each in self._before if get_id(each) in displaced}
         return {each for each in changed if not self.is_purpose(each)}
+
+    def _list_displaced(self) -> list[str]:
+        return [self.operation.displaces]
 
     def list_lost_constraints(self) -> set[str]:
         """Return the site's bans and preferences that are missing, though nobody has meant that."""
@@ -354,7 +358,7 @@ class Trial:
     def start(
         self, operator: Operator, line: str, options: Sequence[str] = ("--yes", "--json")
     ) -> Process:
-        process = Process(operator, [*self.fill(line).split(), *options], self._connect)
+        process = self._make_process(operator, [*self.fill(line).split(), *options])
         earlier = [each for each in self.conduct if each.operator is operator and self.main]
         self.conduct[process] = Conduct(
             self.state.now, self.conduct[earlier[-1]] if earlier else None
@@ -374,6 +378,9 @@ class Trial:
         self._tasks.append(asyncio.create_task(follow()))
         return process
 
+    def _make_process(self, operator: Operator, words: Sequence[str]) -> Process:
+        return Process(operator, words, self._connect)
+
     def _note_what_must_stay(self, process: Process) -> None:
         for vm in list_held_down(self.state):
             if judge_start(self.witness, vm) is Start.HARMFUL:
@@ -391,16 +398,21 @@ class Trial:
         """Keep the plan open while the operator hesitates. Then the options answer the question."""
         process = get_current_process()
         self.notice_plan(process)
-        if process is self.main and self.is_hesitating:
+        if process is self.main:
+            await self._hesitate()
+        return await obtain_consent(*arguments, **options)
+
+    async def _hesitate(self) -> None:
+        if self.is_hesitating:
             await asyncio.sleep(HESITATES_S)
             self.is_hesitating = False
-        return await obtain_consent(*arguments, **options)
 
     def notice_plan(self, process: Process) -> None:
         conduct = self.conduct[process]
         if conduct.plans or '"plan"' not in process.output["stdout"]:
             return
-        conduct.plans, conduct.planned_on = process.events("plan"), self.state.kept()
+        for plan in process.events("plan"):
+            conduct.add_plan(plan, self.state.kept())
 
         def is_unfinished() -> bool:
             is_at_work = any(each.operator is process.operator for each in self.list_running())
