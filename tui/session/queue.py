@@ -10,9 +10,9 @@ from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused
 from backends.model.keys import own_key
 from backends.model.plan import Verdict
+from backends.operations.backlog import Backlog
 from backends.operations.sending.waiter import Waiter
 from backends.operations.states import STUCK_AFTER_S
-from backends.operations.workflows.move.backlog import Backlog
 from backends.operations.workflows.move.proposal import MoveProposal, moves_of
 from backends.operations.workflows.move.queue import MoveQueue
 from tui.session.runner import ActionRunner, RunningAction

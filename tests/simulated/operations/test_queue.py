@@ -17,8 +17,8 @@ from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
+from backends.operations.backlog import Backlog
 from backends.operations.progress import Progress, Stage
-from backends.operations.workflows.move.backlog import Backlog
 from backends.operations.workflows.move.control import ABORTING, STOPPED
 from backends.operations.workflows.move.queue import MoveQueue
 from support.operations.acts import backlog_of, move, next_start, planned_move

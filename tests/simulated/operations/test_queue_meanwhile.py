@@ -17,7 +17,7 @@ from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.workflows.move.backlog import Backlog
+from backends.operations.backlog import Backlog
 from support.operations.acts import UNPROTECTED, backlog_of, next_start, planned_move
 from support.operations.scene import boots, left_behind, place, rebooted, typed
 from support.waiting import until

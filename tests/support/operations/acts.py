@@ -14,6 +14,7 @@ from backends.journal.store import Journal
 from backends.model.change import Change
 from backends.model.errors import WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.operations.backlog import Backlog
 from backends.operations.execution import run_proposal
 from backends.operations.planning.completion import advise
 from backends.operations.planning.proposal import AnyProposal, Context
@@ -26,7 +27,6 @@ from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.fence_test import propose_fence_test
 from backends.operations.workflows.fixes.catalog import VmFix
 from backends.operations.workflows.fixes.proposal import propose_fixes
-from backends.operations.workflows.move.backlog import Backlog
 from backends.operations.workflows.move.clear import propose_clear
 from backends.operations.workflows.move.proposal import (
     MoveOptions,
