@@ -160,7 +160,6 @@ async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_star
         await operator.until_sees("stopped at bravo", step_s=5)
         assert operator.sees("mail is still OFF") and operator.sees("Z Continue")
         assert "--continue" not in operator.screen_text()
-        assert backend.cluster.node("bravo").standby and not operator.sees("End standby")
         health = operator.controller.health_monitor.assessment.health
         assert any("mail is OFF" in each.text for each in health.errors)
         operator.app.clear_notifications()
@@ -214,6 +213,9 @@ async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
         await operator.until_sees("Z Continue", step_s=3)
         operator.app.clear_notifications()
         await operator.until_sees("No space left on device")
+        operator.board.select(None, "charlie")
+        await operator.until(lambda: not operator.sees("m Move"), "the keys of the node")
+        assert not operator.sees("End standby")
         await operator.press("escape", "Z")
         await operator.until_sees("has failed, and runs again")
         await operator.press("k")
