@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Collection, Iterator, Mapping
+from sys import intern
 
 from lxml import etree
 from msgspec import Struct, field
@@ -213,7 +214,9 @@ def _resources(
 
 
 def _attributes(element: etree._Element | None) -> dict[str, str]:
-    return {} if element is None else {str(key): str(said) for key, said in element.attrib.items()}
+    if element is None:
+        return {}
+    return {intern(str(key)): intern(str(said)) for key, said in element.attrib.items()}
 
 
 def _parameter_ids(operation: etree._Element | None) -> dict[str, tuple[str, str]]:

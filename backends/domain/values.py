@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from functools import cache
+from functools import cache, lru_cache
 from typing import cast
 
 from lxml import etree
@@ -45,6 +45,7 @@ def size_bytes(amount: str | None, unit: str | None) -> int | None:
     return None if count is None or factor is None else count * factor
 
 
+@lru_cache(maxsize=64)  # Most guests have the same sets, and so share them.
 def number_set(*sets: str) -> frozenset[int]:
     """Return the union of sets such as `0-3,^2,8`."""
     union: set[int] = set()

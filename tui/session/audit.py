@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
 
+from backends.aio.threads import trim_memory
 from backends.analysis.moves.verdict import deciding_for_losses
 from backends.audit.failover import with_findings
 from backends.audit.memory import memory_state, most_needed, with_memory
@@ -159,6 +160,7 @@ class AuditService:
             budget, began = self._due(), self._monotonic()
             if budget is not None and budget.allows(began):
                 await self._ask()
+                await trim_memory()  # of the CIBs that were parsed
                 budget.spend(began, self._monotonic())
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_EVERY_S):

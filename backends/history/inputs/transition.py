@@ -84,6 +84,8 @@ def read_input(
     configured = ResolvedConfig(root, clock)
     section = root.find("configuration")
     configuration = b"" if section is None else etree.tostring(section)
+    if alike is not None and alike.configuration == configuration:
+        configuration = alike.configuration  # Keep one copy: it can take megabytes.
     return TransitionInput(
         file=file,
         at=at,

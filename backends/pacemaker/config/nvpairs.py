@@ -30,12 +30,18 @@ def score_of(text: str | None) -> int | None:
     return max(-INFINITY, min(INFINITY, found)) if found is not None else None
 
 
+_NO_NAMES: frozenset[str] = frozenset()
+"""Shared, since an empty set takes 216 bytes, and each VM has several `Values`."""
+
+
 class Values(Mapping[str, str]):
     """The values that are certain. `unsure`: the names whose value is unknown."""
 
+    __slots__ = ("_known", "unsure")
+
     def __init__(self, known: Mapping[str, str] | None = None, unsure: Iterable[str] = ()) -> None:
         self._known = dict(known or {})
-        self.unsure = frozenset(unsure)
+        self.unsure = frozenset(unsure) or _NO_NAMES
 
     def __getitem__(self, name: str) -> str:
         return self._known[name]

@@ -105,7 +105,15 @@ def _is_variant(context: CheckContext, path: str, node: str) -> bool:
 
 
 def checksums(context: CheckContext, node: str) -> Mapping[str, str]:
-    return context.parse_once(parse_checksums, context.output(node, CHECKSUMS).stdout)
+    return _checksums_by_node(context).get(node, {})
+
+
+@cached_per_context  # Otherwise each look-up compares the nodes' long, equal answers.
+def _checksums_by_node(context: CheckContext) -> Mapping[str, Mapping[str, str]]:
+    return {
+        node: context.parse_once(parse_checksums, context.output(node, CHECKSUMS).stdout)
+        for node in context.facts
+    }
 
 
 def parse_checksums(text: str) -> dict[str, str]:
