@@ -30,6 +30,10 @@ class Gestures:
         bound = {name for binding in app.list_bindings() for name in binding.key.split(",")}
         self._bound_keys = sorted(bound.difference(_QUIT_KEYS))
 
+    def choose_opening(self) -> Gesture:
+        """So that even a short run has work under way, or closes a dialog in haste."""
+        return self._random.choice((self._carry_out, self._open_and_click))()
+
     def choose(self) -> Gesture:
         weights = {
             self._press_any_key: 25,
@@ -69,7 +73,7 @@ class Gestures:
         return self._press(("1", "1", ":", ".", "e"))
 
     def _open_and_click(self) -> Gesture:
-        yield key(self._random.choice("::.?e"))
+        yield key(self._random.choice(":::.?e"))
         yield 0.1
         at = self._random.choice((self._find_corner, self._find_corner, self._find_vm))()
         yield from (*click(at), *click(at))
@@ -102,7 +106,7 @@ class Gestures:
         yield from click(self._find_vm())
         yield 0.05
         yield from self._random.choice((self._move_by_keys, self._drag, self._search))()
-        yield 0.05
+        yield 0.3
         yield from self._answer()
 
     def _answer(self) -> Gesture:

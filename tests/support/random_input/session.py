@@ -16,7 +16,7 @@ from textual.worker import Worker
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.random_input.consent import ConsentWitness
-from support.random_input.gestures import SIZES, Gestures
+from support.random_input.gestures import SIZES, Gesture, Gestures
 from support.random_input.terminal import key, pass_turns, send
 from support.virtual_clock import run_virtually
 from tui.app import VmferryApp
@@ -59,13 +59,15 @@ class _Session:
 
     async def run(self, steps: int) -> int:
         """Return the number of steps taken."""
-        taken, size = 0, self._random.choice(SIZES)
+        taken, size = 1, self._random.choice(SIZES)
         with self._witness.watch(), self._collect_faults():
             async with (
-                asyncio.timeout(None) as limit,
+                asyncio.timeout(_ENDS_WITHIN_S) as limit,
                 self._app.run_test(size=size, notifications=True, tooltips=True),
             ):
                 await asyncio.sleep(0.1)
+                if not self._has_ended:
+                    await self._perform(self._gestures.choose_opening(), is_patient=True)
                 while taken < steps and not self._has_ended:
                     limit.reschedule(asyncio.get_running_loop().time() + _ENDS_WITHIN_S)
                     burst = min(steps - taken, self._random.choice((1, 1, 1, 2, 3, 6)))
@@ -77,18 +79,22 @@ class _Session:
 
     async def _take_steps(self, steps: int) -> None:
         """Several steps are a burst, in which nothing waits for the screen."""
-        signal.setitimer(signal.ITIMER_VIRTUAL, _ENDLESS_CPU_S)
         for _ in range(steps):
-            turns = self._random.choice(((0,), _TURNS, _TURNS))
-            for event in self._gestures.choose():
-                if isinstance(event, events.Event):
-                    self._send(event)
-                    await pass_turns(self._random.choice(turns))
-                elif steps == 1:
-                    await asyncio.sleep(event)
-                if self._has_ended:
-                    return
+            if not self._has_ended:
+                await self._perform(self._gestures.choose(), is_patient=steps == 1)
         await asyncio.sleep(self._random.choice(_PAUSES_S))
+
+    async def _perform(self, gesture: Gesture, *, is_patient: bool) -> None:
+        signal.setitimer(signal.ITIMER_VIRTUAL, _ENDLESS_CPU_S)
+        turns = self._random.choice(((0,), _TURNS))
+        for event in gesture:
+            if isinstance(event, events.Event):
+                self._send(event)
+                await pass_turns(self._random.choice(turns))
+            elif is_patient:
+                await asyncio.sleep(event)
+            if self._has_ended:
+                return
 
     def _send(self, event: events.Event) -> None:
         screens = "/".join(type(screen).__name__ for screen in self._app.screen_stack)
