@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from msgspec import Struct
+from rich.cells import cell_len
 from rich.segment import Segment
 from textual.geometry import Offset, Region
 
@@ -16,10 +17,12 @@ from backends.model.text import UNKNOWN, change_text, percent_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import BEST, Tone, verdict_mark
 from widgets.base.selection import Selection
-from widgets.base.text import cut, escape_control, widest
+from widgets.base.text import cut, fit, widest
 from widgets.board import drag, node_strip
 from widgets.board.controller import BoardController
+from widgets.board.headers import name_verdict
 from widgets.board.model import BoardModel
+from widgets.board.names import NO_NAMES, Names
 from widgets.board.navigation import Direction, Position, spot_of
 from widgets.board.targets import DragSession, Target, targets
 from widgets.board.viewport import Viewport
@@ -52,6 +55,7 @@ class TargetList(Struct, frozen=True):
 
     region: Region
     targets: tuple[Target, ...] = ()
+    names: Names = NO_NAMES
 
     @property
     def _each(self) -> int:
@@ -94,15 +98,17 @@ class TargetList(Struct, frozen=True):
         yield end, _border(width, look, "╰─", more, "╯")
 
     def _target(self, target: Target, look: StyleLookup) -> Iterator[Line]:
-        names = min(_LONGEST_NAME, widest(each.node.name for each in self.targets))
+        cells = min(_LONGEST_NAME, widest(each.node.name for each in self.targets))
+        name: Span = (f" {fit(self.names.shorten(target.node.name, cells), cells)}  ", Tone.STRONG)
+        room = self.region.width - len("│▌│") - cell_len(name[0])
         offer, verdict = target.offer, target.offer.verdict
-        mark = verdict_mark(verdict) if verdict is not None else None
-        star = f" {BEST.glyph}" if offer.best else ""
-        word = f"{mark.glyph} {mark.word}{star}" if mark is not None else "… asking"
-        tone = mark.tone if mark is not None else Tone.MUTED
-        name: Span = (f" {escape_control(target.node.name):<{names}}  ", Tone.STRONG)
-        why = offer.why
-        load: list[Span] = [(f"{self._load_text(target)} ", Tone.TEXT)]
+        word, tone = "… asking", Tone.MUTED
+        if verdict is not None:
+            star = f" {BEST.glyph}" if offer.best else ""
+            word, tone = name_verdict(verdict, room - len(star)) + star, verdict_mark(verdict).tone
+        why, numbers = offer.why, f"{self._load_text(target)} "
+        # The verdict matters more than the load.
+        load: list[Span] = [(numbers, Tone.TEXT)] if cell_len(word + numbers) <= room else []
         if self._each == 2:
             yield self._row([name, (word, tone)], load, offer.target, look)
             yield self._row([(f"   {why}", Tone.MUTED)], [], offer.target, look)
@@ -184,7 +190,7 @@ class TargetListController:
         rank = {name: number for number, name in enumerate(self._order)}
         kept = sorted(ranked, key=lambda name: rank.get(name, len(rank)))
         region = place(viewport, len(kept), left=self._left)
-        return TargetList(region, tuple(ranked[name] for name in kept))
+        return TargetList(region, tuple(ranked[name] for name in kept), viewport.scene.all_names)
 
     def _hides(self, session: DragSession, viewport: Viewport) -> bool:
         """Whether the list would cover the dragged VMs if it stood at the right."""

@@ -27,9 +27,9 @@ async def test_filters_find_whole_tags_and_parts_of_descriptions(journal, tab):
 async def test_the_line_of_the_filter_moves_no_node(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "calm")
     async with at_the_app(backend, journal, size=(80, 21)) as operator:
-        before = operator.board.viewport.layout.columns
+        before = [operator.board.viewport.place(node, None) for node in range(4)]
         await operator.press("slash", *"mail")
-        assert operator.board.viewport.layout.columns == before
+        assert [operator.board.viewport.place(node, None) for node in range(4)] == before
 
 
 async def test_the_list_asks_only_for_the_addresses_in_sight(journal):

@@ -73,7 +73,7 @@ def test_a_shortened_name_fits(names, width) -> None:
         (VerdictKind.RETURNS, "WILL RETURN"),
     ],
 )
-async def test_a_verdict_is_whole_in_header_slot_and_last_line(kind, words) -> None:
+async def test_a_verdict_is_whole_in_header_slot_last_line_and_list(kind, words) -> None:
     site = make_site(
         2, 2, 2, 2, node="hypervisor-{}.frankfurt.example.org", guest="x" * 40 + "{}{}"
     )
@@ -83,6 +83,8 @@ async def test_a_verdict_is_whole_in_header_slot_and_last_line(kind, words) -> N
         verdict = Verdict(vms=hands.board.dragging, node=node, kind=kind)
         hands.board.show_verdicts({node: verdict}, best=node)
         assert hands.screen_text().count(words) == 3
+        await hands.press("tab")
+        assert any("▌ hypervisor-1" in line and words in line for line in hands.lines())
 
 
 async def test_a_migration_shows_name_and_progress_on_both_nodes() -> None:
