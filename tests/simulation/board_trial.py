@@ -16,10 +16,11 @@ from simulation.disturbances import DISTURBANCES, Disturbance, Moment
 from simulation.drops import BOARD, DROPS
 from simulation.excuses import Reason
 from simulation.exit_codes import check_exit_code
+from simulation.foresight import foresee
 from simulation.obstacles import VMFERRY
 from simulation.processes import Operator, Process
 from simulation.trial import Case, Trial
-from simulation.witness import STOPPED, copying, find_owners, find_tied, get_id
+from simulation.witness import BLIND_S, STOPPED, copying, find_owners, find_tied, get_id
 from tui.cli.formats.proposal import proposal_document
 
 _STOP_KEY = Disturbance(lambda trial: trial.main.controller.queue.stop(), touches=VMFERRY)
@@ -113,6 +114,8 @@ class BoardTrial(Trial):
             self._judge_success(steps)
         elif self._has_evacuated_guest_ended():
             self.ledger.accept(Reason.AFTERMATH, f"the failure of {whole}")
+        elif any(map(self._would_divert_another, steps)):
+            self.ledger.accept(Reason.NEW_SIDE_EFFECT, f"the failure of {whole}")
         else:
             self._complain(check_exit_code(self._narrow_to(whole), whole))
 
@@ -129,6 +132,17 @@ class BoardTrial(Trial):
         vmferry cannot rule out that it has caused that, and has to raise the alarm."""
         stopped = {harm.victim for harm in self.referee.excused if harm.what == STOPPED}
         return bool(self.obstacles.find(stopped & self._evacuated))
+
+    def _would_divert_another(self, step: Step) -> bool:
+        """Tell whether a drop that was not sent would change the target of a VM that a disturbance
+        is just driving from its node."""
+        is_sent = step.subject in self.conduct[self.main].touched
+        if is_sent or step.operation.has_queue or self.state.now - self.disturbed_at > BLIND_S:
+            return False
+        anyway = foresee(self.witness)
+        guests = foresee(self.witness, self.fill(step.operation.bare[0])).state.guests
+        others = anyway.moved - {step.subject}
+        return any(guests[vm].host != anyway.state.guests[vm].host for vm in others)
 
     def _judge_success(self, steps: list[Step]) -> None:
         for step in steps:

@@ -41,6 +41,7 @@ class Reason(StrEnum):
     RESERVED = "the board was evacuating a node, or already moving the VM along"
     EARLIER_DROP = "a disturbance undid a finished drop while later ones were carried out"
     AFTERMATH = "a guest ended just after the migration that a drop had waited for"
+    NEW_SIDE_EFFECT = "the drop would have diverted another VM, which was not confirmed"
     NO_LIBVIRT = "libvirt could not be asked to end its job"
 
 
