@@ -13,7 +13,7 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Horizontal, Vertical, VerticalScroll
 from textual.content import Content
-from textual.events import Key
+from textual.events import Click, Event, Key, MouseDown
 from textual.geometry import Region
 from textual.message import Message
 from textual.strip import Strip
@@ -59,6 +59,14 @@ _READ_ONLY = f"read-only: {READ_ONLY}. To carry this out, start vmferry without 
 class _ConfirmButton(Button):
     drawn_at: float | None = None
     """When it was first drawn for the current proposal, in monotonic seconds."""
+    mouse_down_at = 0.0
+
+    def was_shown(self, at: float) -> bool:
+        return self.drawn_at is not None and self.drawn_at <= at
+
+    def on_click(self, event: Click) -> None:
+        if not self.was_shown(self.mouse_down_at):
+            event.prevent_default()
 
     def render_lines(self, crop: Region) -> list[Strip]:
         if self.drawn_at is None:
@@ -454,9 +462,16 @@ class ConfirmDialog(Modal[Then]):
         confirm = self.query_one_optional(_ConfirmButton)
         if confirm is None:
             return False
-        if isinstance(self.focused, _ConfirmButton | _Checkbox):
-            return confirm.drawn_at is None or enter.time < confirm.drawn_at
-        return self.focused is None and self._proposal is None
+        # While nothing has the focus, the button may get it before the key acts.
+        may_confirm = self.focused is None or isinstance(self.focused, _ConfirmButton | _Checkbox)
+        return may_confirm and not confirm.was_shown(enter.time)
+
+    def _forward_event(self, event: Event) -> None:
+        """Note when the mouse was pressed. This method is private to Textual, which gives widgets
+        only a later copy of the event."""
+        if isinstance(event, MouseDown) and (confirm := self.query_one_optional(_ConfirmButton)):
+            confirm.mouse_down_at = event.time
+        super()._forward_event(event)
 
     def _take_table_key(self, key: str) -> bool:
         """Handle a key that edits or folds the table. Return whether it was one."""

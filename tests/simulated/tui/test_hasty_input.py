@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 from textual.content import Content
 from textual.events import Click
 from textual.widgets import Button, OptionList
 
 from support.app_operator import BARS, at_the_app
+from support.app_scene import writes
 from support.random_input.terminal import RIGHT, click, key, mouse, pass_turns, resize, send
+from tui.dialogs.confirm import ConfirmDialog
+from tui.dialogs.content import Answer, Confirmation, plain
 from tui.dialogs.notice import Dialog
+
+
+async def propose_nothing(_variant):
+    return Confirmation((plain("nothing"),), enter=Answer("Do it", lambda: None))
 
 
 async def test_a_double_click_closes_only_its_dialog(backend, journal):
@@ -92,3 +101,31 @@ async def test_a_click_on_a_line_that_has_just_been_removed(backend, journal):
         send(operator.app, *click(at))
         await operator.pilot.pause()
         assert operator.app.return_code is None
+
+
+async def test_a_click_from_before_the_plan_does_not_confirm_it(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        before = time.monotonic()
+        await operator.press("e")
+        await operator.until_sees("d Details")
+        dialog = operator.app.screen
+        at = dialog.query_one("#confirm").region.offset
+        for event in click(at):
+            event.time = before
+            send(operator.app, event)
+        await operator.pilot.pause()
+        assert operator.app.screen is dialog
+        send(operator.app, *click(at))
+        await operator.until(lambda: bool(writes(operator)), "confirmed")
+
+
+async def test_enter_while_the_plan_is_being_laid_out_does_not_confirm_it(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        dialog = ConfirmDialog("plan", propose_nothing, lambda: None, read_only=False)
+        operator.app.push_screen(dialog)
+        while dialog._proposal is None:
+            await pass_turns(1)
+        send(operator.app, key("enter"))
+        await operator.pilot.pause()
+        assert operator.app.screen is dialog
+        assert operator.sees("before the plan was shown")

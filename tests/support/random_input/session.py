@@ -99,6 +99,7 @@ class _Session:
     def _send(self, event: events.Event) -> None:
         screens = "/".join(type(screen).__name__ for screen in self._app.screen_stack)
         print(f"{asyncio.get_running_loop().time():8.3f} {screens} {event!r}")  # noqa: T201
+        event.time -= 1e-6  # On a real clock, what is drawn after it has a later time.
         self._witness.see(event)
         send(self._app, event)
 
