@@ -133,7 +133,8 @@ class HelpScreen(Modal[None]):
         event.stop()
 
     def watch_search(self, search: str) -> None:
-        self.query_one("#dialog").border_title = f"Help  / {search}▏" if search else "Help"
+        title = f"Help  / {search}▏" if search else "Help"
+        self.query_one("#dialog").border_title = Content(title)
         self.query_one(HelpText).search = search
 
     def action_leave(self) -> None:

@@ -71,3 +71,9 @@ def test_words_wrap_beside_their_key() -> None:
     assert first.startswith(" m ")
     assert second.startswith(" " * first.index("word"))
     assert all(len(line.plain) <= 40 for line in lines([long], 40))
+
+
+async def test_a_search_is_not_taken_for_markup(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press("?", *"[/]")
+        await operator.until_sees("Help  / [/]")
