@@ -114,6 +114,13 @@ class GuestLedger:
         cause = self._causes.get(name)
         return cause is not None and cause.is_unrelated and name != self._subject
 
+    def list_lost_before(self) -> list[str]:
+        """Return the uninvolved VMs whose node was already awaiting its fencing at the beginning.
+        Their recovery restarts their dependents."""
+        nodes = {node.name for node in self._first.nodes if node.unclean} - self.scope.nodes
+        lost = [vm.id for vm in self._first.vms if vm.node in nodes]
+        return [name for name in lost if name not in self.scope.resources]
+
     def excuse_dependents(self, name: str, dependents: Collection[str]) -> None:
         """Put the end of these guests down to the unrelated end of one that they need."""
         for each in dependents:

@@ -59,6 +59,13 @@ def test_a_disturbed_drop_ends_with_a_true_message(line: str, code: int | None) 
     assert (result.code, result.complaints) == (code, []), "\n".join(result.trace)
 
 
+def test_a_drop_does_not_answer_for_the_recovery_of_a_node_that_was_lost_before() -> None:
+    result = run(Case.parse("0 drop-evacuating source-dies@1"))
+    trace = "\n".join(result.trace)
+    assert "app1 was stopped" in trace and "`drop db bravo` ends with 0" in trace, trace
+    assert not result.complaints, trace
+
+
 QUICK = {
     "migrate": (
         *("killed", "guest-off", "source-dies", "target-silent", "replica-stale"),

@@ -233,6 +233,7 @@ class ClosingCheck:
             return {}
         consented = {*self._consented, *self._list_consented_elsewhere()}
         unrelated = [vm for vm in ledger.notes() if vm not in consented]
+        unrelated += ledger.list_lost_before()
         if unrelated and ledger.surprises(consented):
             with suppress(VmferryError):  # Without an answer, nothing more is excused.
                 for vm, dependents in (await find_dependents(self._backend, unrelated)).items():
