@@ -367,7 +367,7 @@ class ConfirmDialog(Modal[Then]):
         confirm.disabled = answer is None
         shown = answer or self._choose_answer_to_preview()
         if shown is not None:
-            confirm.label = shown.label
+            confirm.label = Content(escape_control(shown.label))
             confirm.refresh(layout=True)
         lines = shown.lines if shown is not None else ()
         details = shown.details if shown is not None else ()

@@ -15,6 +15,8 @@ from support.random_input.terminal import RIGHT, click, key, mouse, pass_turns, 
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Answer, Confirmation, plain
 from tui.dialogs.notice import Dialog
+from tui.palette import Palette
+from tui.screens.main import MainScreen
 
 
 async def propose_nothing(_variant):
@@ -129,3 +131,11 @@ async def test_enter_while_the_plan_is_being_laid_out_does_not_confirm_it(backen
         await operator.pilot.pause()
         assert operator.app.screen is dialog
         assert operator.sees("before the plan was shown")
+
+
+async def test_the_palette_opens_in_a_past_that_has_covered_another(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press(":")
+        await operator.app.push_screen(MainScreen(backend, journal, "the past"))
+        await operator.press(":")
+        assert isinstance(operator.app.screen, Palette)
