@@ -339,7 +339,8 @@ def _group_by_label(
 
 
 class _Results(CommandList, Choices, can_focus=False):
-    pass
+    # Textual fails to wrap an option if its padding takes the whole width.
+    DEFAULT_CSS = "_Results { min-width: 12; }"
 
 
 class Palette(CommandPalette, StackedScreen[None]):

@@ -139,3 +139,11 @@ async def test_the_palette_opens_in_a_past_that_has_covered_another(backend, jou
         await operator.app.push_screen(MainScreen(backend, journal, "the past"))
         await operator.press(":")
         assert isinstance(operator.app.screen, Palette)
+
+
+async def test_the_palette_on_a_terminal_of_a_few_columns(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        for width in range(3, 9):
+            send(operator.app, resize(width, 24))
+            await operator.press(":", "pagedown", "escape")
+            assert operator.app.return_code is None
