@@ -38,7 +38,7 @@ from tui.screens.controller import Controller
 from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.stray_name import StrayName
 from tui.screens.switcher import ViewSwitcher
-from tui.session import doctor
+from tui.session import doctor, runner
 from tui.session.guests import ADDRESS
 from tui.session.logs import LogSubject
 from tui.session.tasks import TaskList, memory_chart
@@ -562,6 +562,10 @@ class MainScreen(StackedScreen[None]):
 
     @on(Worker.StateChanged)
     def _worker_changed(self, event: Worker.StateChanged) -> None:
+        bug = event.worker.error if event.state is WorkerState.ERROR else None
+        is_action = event.worker.group == runner.GROUP
+        if bug and is_action and self.controller.runner.has_unsupervised_migrations():
+            raise bug  # This closes the board, and they are supervised without it.
         report_worker_error(self.app, event)
         if event.state is WorkerState.SUCCESS and not self.is_closed:
             self._draw_keys()  # its result may make an action possible

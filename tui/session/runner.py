@@ -13,6 +13,7 @@ from textual.content import Content
 from backends.analysis.op_history import in_words_where
 from backends.analysis.states import state_text
 from backends.backend import Backend
+from backends.journal.intents import RescueIntent, SupervisionIntent
 from backends.journal.store import Journal, JournalEntry
 from backends.model.audit import Audit
 from backends.model.checklist import Status
@@ -403,6 +404,13 @@ class ActionRunner:
 
     # Actions that an earlier run left unfinished
 
+    def has_unsupervised_migrations(self) -> bool:
+        """Return whether the journal has a migration or a rescue that no vmferry attends to."""
+        cluster = self.backend.cluster
+        running = list(self.journal.running(cluster))
+        left = [intent for _, intent in self.journal.unfinished(cluster) if intent not in running]
+        return any(isinstance(intent, SupervisionIntent | RescueIntent) for intent in left)
+
     def finish_interrupted(self) -> None:
         """Report what is in the journal, and finish it: it was confirmed."""
         if problem := self.journal.results.describe_problem():
@@ -428,13 +436,19 @@ class ActionRunner:
         actions = [_make_resumed_action(entry) for entry in entries]
         self.under_way += actions
         pairs = list(zip(actions, entries, strict=True))
-        self.ui.run_in_background(GROUP, partial(self._finish_in_order, pairs))
+        # Not in `GROUP`: a bug in here would close the board at each start.
+        self.ui.run_in_background("unfinished work", partial(self._finish_in_order, pairs))
 
     async def _finish_in_order(self, entries: list[tuple[RunningAction, JournalEntry]]) -> None:
         """One after the other: a rescue before the move that it ends, whole nodes last."""
-        await self.backend.with_domains()
-        for action, entry in entries:
-            await self._run(action, partial(resume, self.backend, entry))
+        self._tasks.update(filter(None, [asyncio.current_task()]))
+        try:
+            await self.backend.with_domains()
+            for action, entry in entries:
+                await self._run(action, partial(resume, self.backend, entry))
+        finally:
+            for _, entry in entries:
+                entry.release()  # If the screen is lost, they are finished without it.
 
 
 def _make_resumed_action(entry: JournalEntry) -> RunningAction:

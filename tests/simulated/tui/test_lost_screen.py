@@ -33,6 +33,11 @@ async def hanging_up(backend: SimulatedBackend, journal: Journal) -> AsyncIterat
         supervising = asyncio.create_task(supervise_without_screen(operator.app))
         yield operator
         operator.app.hang_up()
+    await wait_for_exit(backend, supervising)
+    assert boots(backend) == before
+
+
+async def wait_for_exit(backend: SimulatedBackend, supervising: asyncio.Task[list[str]]) -> None:
     async with asyncio.timeout(900):
         while not supervising.done():
             await backend.advance(1)
@@ -41,7 +46,6 @@ async def hanging_up(backend: SimulatedBackend, journal: Journal) -> AsyncIterat
     assert not backend.cluster.migrations
     await backend.advance(10)
     await backend.close()
-    assert boots(backend) == before
 
 
 async def drop(operator: Operator, *vms: str) -> None:
@@ -177,3 +181,32 @@ async def test_a_login_does_not_wait_for_a_dialog_that_nobody_sees(backend, jour
         await operator.until_sees("Log in to alpha")
     assert asking.result() == ""
     assert await asks[0](prompt) == ""
+
+
+async def test_a_hang_up_while_an_earlier_run_is_finished_leaves_nothing(backend, journal):
+    async with hanging_up(backend, journal) as operator:
+        runner = operator.controller.runner
+        await drop(operator, "web1")
+        await until_copying(operator, "web1")
+        runner.interrupt(runner.under_way[0], runner.finish_interrupted)
+        await operator.until_sees("Unfinished work")
+    assert not any(journal.unfinished(backend.cluster))
+    assert_clean(backend, journal)
+
+
+async def test_a_bug_that_interrupts_a_move_hands_its_migration_on(backend, journal, monkeypatch):
+    backend.world.fail_next_migration("web1")
+    backend.world.guest("web1").migration_speed_bytes_per_s = 100 * MiB
+    before = boots(backend)
+    monkeypatch.setattr("tui.app.save_bug", str)
+    with pytest.raises(ZeroDivisionError):
+        async with at_the_app(backend, journal) as operator:
+            supervising = asyncio.create_task(supervise_without_screen(operator.app))
+            await drop(operator, "web1")
+            await until_copying(operator, "web1")
+            monkeypatch.setattr(operator.controller.session_events, "reported", lambda _: 1 / 0)
+            await backend.advance(2)
+            await asyncio.wait_for(operator.app.screen_lost.wait(), 60)
+    await wait_for_exit(backend, supervising)
+    assert boots(backend) == before
+    assert_clean(backend, journal)
