@@ -53,9 +53,7 @@ class EndStandbyAction:
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         node = cluster.node(chosen.node) if chosen.node is not None else None
-        if node is None or node.rolling_reboot:
-            return False  # The rolling reboot ends the standby, once the node is fit for VMs.
-        return node.standby or self._failback.is_offered(cluster, node.name)
+        return node is not None and (node.standby or self._failback.is_offered(cluster, node.name))
 
     def objection(self, chosen: Selection) -> str | None:
         return NO_NODE if chosen.node is None else self._why_not(chosen.node)

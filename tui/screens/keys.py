@@ -194,7 +194,7 @@ def _is_unsettled(name: str | None, controller: Controller, cluster: Cluster) ->
     node = cluster.node(name or "")
     if node is None:
         return False
-    return node.state in LOST or controller.reboot.action is not None
+    return node.state in LOST or bool(node.rolling_reboot) or controller.reboot.action is not None
 
 
 _EVERYWHERE = (

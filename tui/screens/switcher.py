@@ -44,11 +44,11 @@ class ViewSwitcher(ContentSwitcher):
 
     def tabs(self) -> Iterator[Label]:
         """Each has the count of the first of its pages that has one. What later pages warn of is
-        not wrong now, so it is not amber."""
+        not wrong now, so it is not counted."""
         for tab, pages in self._pages.items():
             count = next(filter(None, (page.count() for page in pages)), None)
             if count is not None and count.tone is Tone.WARN and pages[0].count() is None:
-                count = count._replace(tone=Tone.MUTED)
+                count = None
             yield Label(pages[0].NAME, tab.title, tab is self.view.TAB, count, tab.value)
 
     def pages(self) -> Iterator[Label]:

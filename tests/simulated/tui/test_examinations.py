@@ -224,3 +224,10 @@ async def test_a_plan_during_a_migration_warns_only_of_ports_known_to_be_blocked
         await operator.press("right", "enter")
         await operator.until_sees("Cancel", step_s=0)
         assert operator.sees("migration ports") == is_blocked
+
+
+async def test_the_health_tab_does_not_count_the_doctors_warnings(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await at_the_doctor(operator)
+        await operator.until_sees("Doctor(")
+        assert not operator.sees("Health(")
