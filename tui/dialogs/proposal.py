@@ -29,7 +29,6 @@ from backends.operations.planning.proposal import (
     Remark,
     Stakes,
 )
-from backends.operations.workflows.move.proposal import move_title
 from tui.dialogs.content import (
     MEANINGS,
     Answer,
@@ -131,7 +130,7 @@ def _render_without_table(proposal: AnyProposal) -> Iterator[Line]:
     yield from _render_losses(proposal)
     verdicts = proposal.migrations.verdicts
     for verdict in verdicts:
-        in_title = len(verdicts) == 1 and proposal.title == move_title(verdict.vms, verdict.node)
+        in_title = len(verdicts) == 1 and not proposal.plan.undoes
         yield from _render_verdict(verdict, in_title=in_title)
     yield from _render_unchecked(proposal)
     yield from _render_remarks(proposal.briefing.effects, *Level)

@@ -140,7 +140,7 @@ def _show_verdicts(proposal: AnyProposal, *, err: bool) -> None:
         say(proposal.title, Tone.STRONG, err=err)
     for verdict in proposal.migrations.verdicts:
         tone = Tone.WARNING if verdict.kind.rank < VerdictKind.FAILS.rank else Tone.BAD
-        tone = Tone.GOOD if verdict.title == VerdictKind.LIVE else tone
+        tone = Tone.GOOD if verdict.kind is VerdictKind.LIVE and not verdict.not_checked else tone
         say(f"{', '.join(verdict.vms)} → {verdict.node}: {verdict.title}", tone, err=err)
         because = "because: " if verdict.kind is VerdictKind.REFUSED else ""
         for reason in verdict.reasons:

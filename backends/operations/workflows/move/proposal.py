@@ -74,12 +74,7 @@ async def propose_move(
 ) -> MoveProposal:
     """Propose to move these VMs to one node. Raises what `Backend.plan` raises."""
     plan = await context.backend.plan(vms, node, keep=options.keep)
-    return await propose_moves(context, move_title(vms, node), [plan.verdict], options)
-
-
-def move_title(vms: Sequence[str], node: str) -> str:
-    """Return the heading of a plan that moves these VMs to one node."""
-    return f"Move {some_of(vms)} to {node}"
+    return await propose_moves(context, f"Move {some_of(vms)} to {node}", [plan.verdict], options)
 
 
 async def propose_moves(
