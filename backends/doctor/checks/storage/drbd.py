@@ -14,7 +14,7 @@ from backends.doctor.checks.storage.disks import Storage, managed_mounts
 from backends.doctor.checks.storage.drbd_config import Configured, View, in_force, parse_configured
 from backends.doctor.checks.storage.drbd_replicas import count_replicas
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
-from backends.doctor.checks.storage.filesystem_types import LOCAL
+from backends.doctor.checks.storage.filesystem_types import LOCAL, SHARED
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
@@ -118,6 +118,25 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                 findings.append(replace(silent, node=node, doubt=Doubt.NO_ANSWER))
         for finding in findings:
             yield replace(finding, concerns=use.vms, code=finding.code or Code.DRBD)
+        yield from _of_neighbors(context, storage, name, use)
+
+
+def _of_neighbors(
+    context: CheckContext, storage: Storage, name: str, use: _Use
+) -> Iterator[Finding]:
+    """Find the VMs that a file system beside their disk holds to one node. If the disk is on it,
+    the check of the disks says so."""
+    if not use.local_filesystem or all(view.net.two_primaries for view in use.views.values()):
+        return
+    seen = f"{name} holds {use.local_filesystem}, which only one node may mount"
+    why = "a live migration needs its disk on two, and a second mount destroys that file system"
+    for vm, resource in context.vms:
+        if vm.id not in use.vms or not resource.allow_migrate:
+            continue
+        if not any(own_file_system(each) for each in storage.paths_of(vm) if each.drbd_minors):
+            fixes = Fix.of(set_meta(vm.id, "allow-migrate", "false"))
+            finding = _finding(State.WRONG, seen, why, *fixes, impact=MIGRATION_FAILS)
+            yield replace(finding, vm=vm.id, code=Code.DRBD)
 
 
 def replica_sets(context: CheckContext, storage: Storage) -> tuple[ReplicaSet, ...]:
@@ -160,14 +179,17 @@ def _local_filesystems(
         for places in storage.places.values()
         for place in places.values()
         for minor in place.drbd_minors
-        if minor in names and (fstype := own_file_system(place))
+        if minor in names and place.mount and not place.is_block
+        if (fstype := place.mount.fstype) not in SHARED
     }
     for mount in managed_mounts(context).values():
         device = f"{mount.parameters.get('device')}/"
+        fstype = mount.parameters.get("fstype", "file system")
+        is_single = mount.on_one_node and fstype not in SHARED
         for minor, name in names.items():
-            on_it = device.startswith((f"/dev/drbd{minor}/", f"/dev/drbd/by-res/{name}/"))
-            if on_it and mount.parameters.get("fstype") in LOCAL:
-                local[name] = mount.parameters["fstype"]
+            links = (f"/dev/drbd{minor}/", f"/dev/drbd_{name}/", f"/dev/drbd/by-res/{name}/")
+            if device.startswith(links) and (fstype in LOCAL or is_single):
+                local.setdefault(name, fstype)
     return local
 
 
@@ -337,17 +359,13 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
 
 
 def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
+    if use.local_filesystem:
+        return
     net = view.net
     adjust = drbd_fixes.allow_two_primaries(view)
     opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"
-    if use.local_filesystem:
-        why = f"a second mount destroys the {use.local_filesystem} on it"
-        migrates = any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms)
-        if migrates and not net.two_primaries:
-            why = with_reason("no live migration is possible, and that has to stay so", why)
-            yield _finding(State.WRONG, "only one node may be primary", why, impact=MIGRATION_FAILS)
-    elif net.two_primaries is None and not opened:
+    if net.two_primaries is None and not opened:
         yield _finding(
             State.UNKNOWN,
             "it is not known whether two primaries are allowed",
@@ -358,7 +376,7 @@ def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Find
         yield _finding(
             State.WRONG, "allow-two-primaries is off", both, *adjust, impact=MIGRATION_FAILS
         )
-    if net.protocol not in (None, "C") and not use.local_filesystem:
+    if net.protocol not in (None, "C"):
         why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
         yield _finding(
             State.WRONG, f"protocol {net.protocol}", why, *adjust, impact=MIGRATION_FAILS

@@ -55,14 +55,14 @@ def cib(constraints, resources=MOUNT + VM):
     </configuration><status/></cib>""".encode()
 
 
-def problems(configuration, connection="Connected"):
+def problems(configuration, connection="Connected", fstype="xfs"):
     """XFS on DRBD with one primary."""
     replica = {
         drbd.STATUS.name: answer("drbdsetup-9-status.json").replace("Connected", connection),
         drbd.SHOW.name: answer("drbdsetup-9-show.json").replace('ries": true', 'ries": false'),
     }
     path = "/srv/web.img"
-    image = place(path, mount=("/dev/drbd1", "xfs", "/srv"), devices=answer("lsblk-drbd.json"))
+    image = place(path, mount=("/dev/drbd1", fstype, "/srv"), devices=answer("lsblk-drbd.json"))
     outputs = {
         "alpha": {**replica, PLACES: places("alpha", image)},
         "bravo": {**replica, PLACES: places("bravo", place(path, kind="", mount=None))},
@@ -117,6 +117,16 @@ def test_under_xfs_the_only_advice_is_not_to_migrate():
     assert {each.state for each in findings} == {State.WRONG}
     (command,) = advice(findings)
     assert command.endswith("allow-migrate --parameter-value false")
+
+
+@pytest.mark.parametrize("fstype", ["ext4", "xfs", "nilfs2"])
+def test_nothing_suggests_two_primaries_below_a_file_system_for_one_node(fstype):
+    meta = pairs("meta_attributes", "web", **{"allow-migrate": "true"})
+    resources = MOUNT.replace("xfs", fstype) + primitive("web", "heartbeat:VirtualDomain", meta)
+    findings = problems(cib(COMPLETE, resources), fstype=fstype)
+    assert any(fstype in each.seen and each.hinders for each in findings)
+    for text in (*advice(findings), *(each.seen + each.why for each in findings)):
+        assert "primar" not in text and "promoted-max" not in text
 
 
 def test_a_forgotten_ban_on_the_storage_is_reported_and_a_sites_own_is_not():

@@ -288,6 +288,19 @@ def test_an_agent_that_allows_two_primaries_by_itself_is_believed() -> None:
     assert bad(found(outputs, agent="ocf:alteeve:server")) == []
 
 
+def test_a_file_system_on_another_volume_keeps_the_guest_from_migrating() -> None:
+    mounted = {"device": "/dev/drbd/by-res/web/1", "directory": "/etc/vm", "fstype": "ext4"}
+    resources = (
+        Resource("fs", "ocf:heartbeat:Filesystem", mounted),
+        Resource("web", "ocf:heartbeat:VirtualDomain", {}, {"allow-migrate": "true"}),
+    )
+    show = answer("drbdsetup-9-show.json").replace('ries": true', 'ries": false')
+    (finding,) = [e for e in found({**nine(), drbd.SHOW.name: show}, *resources) if e.hinders]
+    (fix,) = finding.fixes
+    assert "ext4" in finding.seen
+    assert fix.lines[0].endswith("allow-migrate --parameter-value false")
+
+
 def test_a_node_that_does_not_say_is_unknown() -> None:
     (finding,) = bad(found({}))
     assert (finding.state, finding.node) == (State.UNKNOWN, "bravo")
