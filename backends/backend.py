@@ -541,11 +541,13 @@ def _is_power_undecided(cluster: Cluster) -> bool:
 def _expected(node: Node) -> bool:
     """Whether an answer of libvirt is still to come. CPU percentages need its second answer, and
     the used memory needs a command of its own."""
+    if node.state in LOST:
+        return False
     libvirt = node.hypervisor
     if libvirt.state is HypervisorState.UP:
         measuring = node.memory_bytes is not None and node.memory_used_bytes is None
         return node.cpu_percent is None or measuring
-    is_asked = node.state not in LOST and node.kind is not NodeKind.GUEST
+    is_asked = node.kind is not NodeKind.GUEST
     return is_asked and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None
 
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from backends.clusters.simulated.backend import SimulatedBackend
-from backends.model.cluster import HypervisorState, LibvirtStatus, StaleSource
+from backends.model.cluster import HypervisorState, LibvirtStatus, NodeState, StaleSource
 from backends.model.replace import replace
 
 
@@ -30,3 +30,12 @@ async def test_only_a_late_answer_is_waited_for_beyond_the_limit(late: bool) -> 
         backend._states.publish(replace(fresh, stale=(silence,)))
         asyncio.get_running_loop().call_later(0.2, backend._states.publish, fresh)
         assert (await backend.wait_for_answer()).stale == (() if late else (silence,))
+
+
+async def test_cpu_load_of_offline_nodes_is_not_waited_for() -> None:
+    async with SimulatedBackend(speed=0) as backend:
+        nodes = backend.cluster.nodes
+        offline = (replace(each, state=NodeState.OFFLINE, cpu_percent=None) for each in nodes)
+        stopped = replace(backend.cluster, nodes=tuple(offline))
+        backend._states.publish(stopped)
+        assert await backend.settled() is stopped  # At its time limit, it returns a copy.
