@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import math
+import re
 
 import pytest
 
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import HealthInputs
 from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.probes import config_file
-from backends.clusters.simulated.state import FenceDevice
+from backends.clusters.simulated.state import FenceDevice, State
+from backends.model.power import START_RUN
+from backends.model.replace import replace
+from backends.operations.workflows.power.start.plan import WAIT_S
 from simulation.clusters import by_hand
-from simulation.test_power import on_site
+from simulation.test_power import on_site, shrink_nodes
 from simulation.witness import list_settings
 
 ON_BATTERY = "shutdown-cluster --within 5m --yes"
@@ -31,6 +37,14 @@ def list_online(site) -> set[str]:
 def set_enabled(site, is_enabled: bool) -> None:
     for host in site.state.hosts.values():
         host.cluster_enabled = is_enabled
+
+
+def list_commands(text: str) -> list[str]:
+    return re.findall("`(.*?)`", text)
+
+
+async def ask_check(site) -> str:
+    return (await site.vmferry("check --quick", 2)).output["stdout"]
 
 
 def hide_definition(site, vm: str) -> dict[str, str]:
@@ -105,12 +119,78 @@ async def test_no_vm_starts_while_a_missing_node_cannot_be_fenced(site):
     await site.vmferry(ON_BATTERY)
     site.state.hosts["charlie"].fence_device = FenceDevice.REFUSES
     restore_power(site, "alpha", "bravo")
-    assert "the fencing of charlie" in (await site.vmferry(AT_BOOT, 1)).last_line
+    said = (await site.vmferry(AT_BOOT, 1)).last_line
+    assert "the fencing of charlie" in said
     assert not site.places()
+    steps = ["vmferry confirm-fencing charlie", "vmferry start-cluster --without charlie"]
+    assert list_commands(said) == list_commands(await ask_check(site)) == steps
+
+
+@pytest.mark.parametrize("line", ["start-cluster --at-boot", "start-cluster --yes"])
+@on_site
+async def test_node_that_is_fenced_during_the_start_is_not_waited_for(site, line):
+    before = site.places()
+    await site.vmferry(ON_BATTERY)
+    restore_power(site)
+    began, start = site.state.now, asyncio.create_task(site.vmferry(line))
+    while not site.state.hosts["charlie"].pending and not start.done():  # noqa: ASYNC110
+        await asyncio.sleep(0.1)
+    site.world.kill("charlie")
+    assert "without charlie" in (await start).last_line
+    assert site.places().keys() == before.keys()
+    assert site.state.now - began < WAIT_S / 3
 
 
 @on_site
-async def test_node_that_was_taken_out_on_purpose_stays_out(site):
+async def test_vm_that_fits_nowhere_else_starts_when_its_node_returns(site):
+    home = site.places()["db"]
+    shrink_nodes(site, 0)
+    await site.vmferry(ON_BATTERY)
+    restore_power(site, *(node for node in site.state.hosts if node != home))
+    assert "too little free memory" in (await site.vmferry(AT_BOOT, 1)).last_line
+    site.world.boot(home)
+    await site.vmferry(AT_BOOT)
+    assert site.places()["db"] == home
+
+
+@on_site
+async def test_start_without_quorum_ends_early_with_steps_that_lead_to_running_vms(
+    site, monkeypatch
+):
+    before, line = site.places(), "start-cluster --without charlie"
+    await site.vmferry(ON_BATTERY)
+    restore_power(site, "alpha", "bravo")
+    began = site.state.now
+    with monkeypatch.context() as wait_for_all:
+        wait_for_all.setattr(State, "quorum", False)
+        ended = await site.vmferry(f"{line} --yes", 1)
+        assert site.state.now - began < WAIT_S / 3
+        for said in (ended.last_line, await ask_check(site)):
+            assert list_commands(said)[1:] == ["corosync-quorumtool -e 2", f"vmferry {line}"]
+            assert said.index("the power of charlie is off") < said.index("quorumtool")
+        assert not site.places()
+    await site.vmferry(f"{line} --yes")
+    assert site.places().keys() == before.keys()
+
+
+@on_site
+async def test_health_names_what_a_running_start_waits_for(site):
+    def describe() -> tuple[str, list[str]]:
+        cluster = replace(site.world.cluster(), power_runs=frozenset({START_RUN}))
+        worst = judge_health(cluster, HealthInputs()).worst
+        return worst.text.partition(" wait for ")[2], [step.command for step in worst.steps][-1:]
+
+    await site.vmferry("shutdown-cluster --yes")
+    assert describe() == ("images-mount and shared-storage-mount", [])
+    site.state.hosts["charlie"].pending = True
+    assert describe() == ("Pacemaker on charlie", ["systemctl start pacemaker"])
+    set_enabled(site, False)
+    restore_power(site, "alpha", "bravo")
+    assert describe() == ("charlie", ["vmferry start-cluster --without charlie"])
+
+
+@on_site
+async def test_node_without_pacemaker_joins_but_is_not_enabled(site):
     set_enabled(site, False)
     site.world.stop_pacemaker("charlie")
     site.world.advance(300)
@@ -118,7 +198,9 @@ async def test_node_that_was_taken_out_on_purpose_stays_out(site):
     await site.vmferry(ON_BATTERY)
     restore_power(site)
     await site.vmferry(AT_BOOT)
-    assert (site.places(), list_online(site)) == (before, {"alpha", "bravo"})
+    assert (site.places(), list_online(site)) == (before, {*site.state.hosts})
+    assert not site.state.fenced
+    assert not site.state.hosts["charlie"].cluster_enabled
     assert not site.world.cluster().shutdown
 
 

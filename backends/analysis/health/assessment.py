@@ -26,6 +26,11 @@ from backends.analysis.health.causes import (
     why_starting,
 )
 from backends.analysis.health.holds import judge_holds
+from backends.analysis.health.holdups import (
+    advise_lowering_votes,
+    advise_manual_fencing,
+    list_lost_members,
+)
 from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.power import is_expected, judge_power
@@ -244,13 +249,10 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
 
 
 def _no_quorum(cluster: Cluster) -> Problem:
-    members = [node for node in cluster.nodes if node.kind is NodeKind.MEMBER]
-    lost = all_of(node.name for node in members if node.state in LOST)
-    votes = sum(node.state not in LOST for node in members)
+    lost = all_of(list_lost_members(cluster))
     steps = (
         Step(f"bring back {lost}, or repair the network between the nodes"),
-        Step(f"if that is impossible, make sure that the power of {lost} is off"),
-        Step("only then lower the expected votes", f"corosync-quorumtool -e {votes}"),
+        *advise_lowering_votes(cluster),
     )
     return Problem(
         Grade.ERROR,
@@ -296,10 +298,7 @@ def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
         waiting,
         kind=ProblemKind.FENCING_FAILED,
         text=f"fencing of {name} FAILED{reason and f' ({reason})'}",
-        steps=(
-            Step(f"power off {name} and verify that it is off"),
-            Step("only then confirm its fencing", f"vmferry confirm-fencing {name}", "F"),
-        ),
+        steps=advise_manual_fencing(name),
     )
 
 

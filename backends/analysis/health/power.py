@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from backends.analysis.health.holdups import Holdup, find_pending, find_standstill, judge_silent
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
-from backends.analysis.power.state import list_marked_vms
+from backends.analysis.power.state import list_marked_services, list_marked_vms
 from backends.analysis.power.text import describe_power
 from backends.model.cluster import Cluster
 from backends.model.power import Power, PowerState
@@ -30,6 +31,8 @@ def judge_power(cluster: Cluster, power: Power | None) -> Problem:
     if power is None:
         return _judge_leftover_marks(cluster)
     text, steps = describe_power(cluster, power), _list_steps(cluster, power)
+    if holdup := _find_holdup(cluster, power):
+        text, steps = f"{text}; the VMs wait for {holdup.what}", holdup.steps
     return Problem(Grade.ERROR, ProblemKind.SHUT_DOWN, text, fault="the shutdown", steps=steps)
 
 
@@ -41,6 +44,35 @@ def is_expected(cluster: Cluster, power: Power, problem: Problem) -> bool:
         is_due = any(mark.resource == problem.vm for mark in cluster.shutdown.resources)
         return is_due and all(each.resource != problem.vm for each in cluster.failures)
     return False
+
+
+def _find_holdup(cluster: Cluster, power: Power) -> Holdup | None:
+    """Return the first thing that a start waits for, or would wait for if it were repeated."""
+    if not power.is_start and power.state is not PowerState.OFF:
+        return None
+    standstill = find_standstill(cluster)
+    if standstill or power.state is PowerState.OFF:
+        return standstill
+    pending = find_pending(cluster)
+    if power.state is PowerState.INCOMPLETE:
+        return pending and Holdup(pending.what, (*pending.steps, *_list_steps(cluster, power)))
+    return pending or _find_awaited(cluster, power)
+
+
+def _find_awaited(cluster: Cluster, power: Power) -> Holdup | None:
+    """Return what a running start waits for, unless it is the turn of the VMs."""
+    unclean = [node.name for node in cluster.nodes if node.unclean]
+    if unclean and cluster.quorum and power.pacemaker_nodes:
+        return Holdup(f"the fencing of {some_of(unclean)}")
+    if power.silent_nodes and not cluster.shutdown.stamp.is_resumed:
+        return judge_silent(power.silent_nodes)
+    if not power.pacemaker_nodes or cluster.dc is None:
+        return Holdup("Pacemaker")
+    has_run = {mark.resource for mark in cluster.shutdown.resources if mark.nodes}
+    services = [e.id for e in list_marked_services(cluster) if e.id in has_run and not e.roles]
+    if services and all(vm.is_disabled for vm in list_marked_vms(cluster)):
+        return Holdup(some_of(services))
+    return None
 
 
 def _list_steps(cluster: Cluster, power: Power) -> tuple[Step, ...]:

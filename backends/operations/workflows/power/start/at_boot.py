@@ -46,25 +46,19 @@ def is_past_waiting(cluster: Cluster) -> bool:
     return has_quorum(cluster) and (marks.stamp.is_resumed or not marks.resources)
 
 
-def list_outsiders(cluster: Cluster) -> list[str]:
-    """Return the nodes that a start at boot leaves alone: they were outside the cluster before the
-    shutdown, and did not have Pacemaker enabled."""
-    marks = cluster.shutdown.nodes
-    return [each.node for each in marks if each.node in each.stamp.absent and not each.was_enabled]
-
-
 def may_join(cluster: Cluster, name: str, boot_ids: Mapping[str, str | None]) -> bool:
-    """Return whether a start at boot may start Pacemaker on this node: only if the shutdown or a
-    power cut took it out of the cluster, and not a fencing or an operator."""
+    """Return whether a start at boot may start Pacemaker on this node: not if a fencing or an
+    operator has taken it out since. One that was outside before the shutdown joins too, because a
+    new cluster would fence it, or wait for it for ever."""
     mark, stamp = cluster.shutdown.node(name), cluster.shutdown.stamp
     if mark is not None and not mark.stamp.is_resumed:
-        return name not in list_outsiders(cluster)
-    if name in stamp.absent or not has_automatic_resources(cluster):
+        return True
+    if not has_automatic_resources(cluster):
         return False
     if stamp.is_resumed:
         # It has rejoined once. Unless all nodes have lost power again, it was fenced or stopped.
         return not has_quorum(cluster) and stamp.boot_id not in boot_ids.values()
-    return not _was_fenced(cluster, name)  # The power failed before the nodes were marked.
+    return not _was_fenced(cluster, name)  # The shutdown has not marked it.
 
 
 def _was_fenced(cluster: Cluster, name: str) -> bool:

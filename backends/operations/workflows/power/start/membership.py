@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
+from backends.analysis.health.holdups import Holdup, find_pending, find_standstill, judge_silent
+from backends.analysis.health.text import step_text
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.commands import node_commands
@@ -19,6 +22,16 @@ from backends.operations.workflows.reboot.boot_id import read_boot_ids
 from backends.operations.workflows.reboot.preconditions import list_members
 
 FindMissing = Callable[[], Awaitable[list[str]]]
+_STANDSTILL_S = 30.0
+"""How long a missing quorum or a failed fencing may last before the start names the way out."""
+
+
+class HeldUp(WorkflowFailed):
+    """A start cannot go on. Its fix is complete, with the command that continues it."""
+
+
+def format_steps(holdup: Holdup) -> str:
+    return "; ".join(map(step_text, holdup.steps))
 
 
 class NodeStart:
@@ -33,19 +46,47 @@ class NodeStart:
         self.names = [*names]
         """The nodes that take part."""
         self.left_out: list[str] = []
+        self._earlier_fencings = readiness.count_fencings(run.cluster)
 
     async def start_all(self) -> None:
         """Start Pacemaker once all nodes answer. Raises `VmferryError` if one does not join."""
-        await self.require(self._find_silent)
+        await self._require_answers()
         await self._read_newest_cib()
+        self._earlier_fencings = readiness.count_fencings(self._run.cluster)
         remote, corosync, pacemaker = nodes.plan_start(self._run.cluster, self._list_outside())
         await self._send_rounds(remote, corosync)
         if await self._find_silent():
             # Pacemaker would fence a node that has gone away while corosync started.
-            await self.require(self._find_silent)
+            await self._require_answers()
             await self._send_rounds(remote, corosync)
         await self._send_rounds(pacemaker)
-        await self.require(self._find_missing_members)
+        if missing := await self._wait_for_members():
+            raise self._explain_timeout(missing)
+
+    async def _require_answers(self) -> None:
+        """Wait until all nodes answer. Raises `HeldUp` when the time is up."""
+        if silent := await self.wait_for(self._find_silent):
+            unasked = [name for name in list_members(self._run.cluster) if name not in self.names]
+            holdup = judge_silent([*silent, *readiness.list_outside(self._run.cluster, unasked)])
+            raise HeldUp(self._describe_timeout(silent), fix=format_steps(holdup))
+
+    async def _wait_for_members(self) -> list[str]:
+        """Wait for Pacemaker, quorum and fencing, and return what is still missing in the end.
+        Raises `HeldUp` if only an operator can bring that about."""
+        run, hoped_at = self._run, time.monotonic()
+        has_device = any("corosync-qdevice" in dict(m.units) for m in run.cluster.shutdown.nodes)
+
+        async def find() -> list[str]:
+            nonlocal hoped_at
+            # The server of a quorum device may still be booting.
+            may_get_votes = not run.cluster.quorum and (has_device or self._list_outside())
+            if may_get_votes or not find_standstill(run.cluster):
+                hoped_at = time.monotonic()
+            if time.monotonic() - hoped_at > run.backend.limit_s(_STANDSTILL_S):
+                require_no_standstill(run.cluster)
+            return self.find_missing_members()
+
+        return await self.wait_for(find)
 
     async def _send_rounds(self, *rounds: nodes.Round) -> None:
         """Send these lists of commands in turn. Raises once a newer shutdown has begun."""
@@ -60,6 +101,7 @@ class NodeStart:
         await self.wait_for(self._find_awaited)
         answers = await read_boot_ids(run.backend, self.names)
         await self._read_newest_cib()
+        self._earlier_fencings = readiness.count_fencings(run.cluster)
         silent = [name for name in self._list_outside() if answers[name] is None]
         if at_boot.are_too_few(run.cluster, silent):
             what = f"too few nodes answer for quorum without {all_of(silent)}"
@@ -71,9 +113,8 @@ class NodeStart:
             self._require_current()
             due = [command for command in each if command.node in self.names]
             self._leave_out(await nodes.try_round(run, due), "the cluster services do not start")
-        await self.wait_for(self._find_missing_members)
-        if missing := readiness.find_missing_members(run.cluster, ()):
-            raise WorkflowFailed(self._describe_timeout(missing), fix="see `vmferry status`")
+        await self._wait_for_members()
+        require_quorum(run.cluster)
         members = list_members(run.cluster)  # a remote node joins with its resource
         self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
         # Where Pacemaker is enabled, it has started without vmferry.
@@ -104,8 +145,18 @@ class NodeStart:
         """Poll `find_missing` until it returns nothing. Raises `WorkflowFailed` when the time is
         up."""
         if missing := await self.wait_for(find_missing):
-            fix = "bring that up, or name the node or resource with --without"
-            raise WorkflowFailed(self._describe_timeout(missing), fix=fix)
+            raise self._explain_timeout(missing)
+
+    def _explain_timeout(self, missing: Sequence[str]) -> WorkflowFailed:
+        """Return the error for a wait in vain, with the step that helps."""
+        what = self._describe_timeout(missing)
+        if standstill := find_standstill(self._run.cluster):
+            return HeldUp(what, fix=format_steps(standstill))
+        if pending := find_pending(self._run.cluster):
+            return WorkflowFailed(what, fix=format_steps(pending))
+        return WorkflowFailed(
+            what, fix="bring that up, or name the node or resource with --without"
+        )
 
     def _describe_timeout(self, missing: Sequence[str]) -> str:
         """Say what the start has waited for in vain, and for how long."""
@@ -136,12 +187,32 @@ class NodeStart:
         return [name for name, answer in answers.items() if answer is None]
 
     async def _find_awaited(self) -> list[str]:
-        """Return the silent nodes, unless another start has already gone on without them."""
-        return [] if at_boot.is_past_waiting(self._run.cluster) else await self._find_silent()
+        """Return the silent nodes, unless they are fenced, or another start has gone on."""
+        if at_boot.is_past_waiting(self._run.cluster):
+            return []
+        fenced = readiness.list_fenced(self._run.cluster)
+        return [name for name in await self._find_silent() if name not in fenced]
 
-    async def _find_missing_members(self) -> list[str]:
-        """Name what is still missing: Pacemaker on a node, quorum, or a fencing."""
+    def find_missing_members(self) -> list[str]:
+        """Name what is still missing: Pacemaker on a node, quorum, or a fencing. A node that was
+        fenced during this start is left out from now on."""
+        fenced = readiness.list_fenced(self._run.cluster, self._earlier_fencings)
+        self._leave_out([name for name in self.names if name in fenced], "fenced")
         return readiness.find_missing_members(self._run.cluster, self.names)
+
+
+def require_no_standstill(cluster: Cluster) -> None:
+    """Raise `HeldUp` if lost nodes are needed for quorum, or could not be fenced."""
+    if standstill := find_standstill(cluster):
+        raise HeldUp(f"the VMs have to wait for {standstill.what}", fix=format_steps(standstill))
+
+
+def require_quorum(cluster: Cluster) -> None:
+    """Raise `WorkflowFailed` if there is no quorum, or a node has yet to be fenced."""
+    require_no_standstill(cluster)
+    if missing := readiness.find_missing_members(cluster, ()):
+        what = f"the VMs have to wait for {some_of(missing)}"
+        raise WorkflowFailed(what, fix="see `vmferry status`")
 
 
 def note_return(names: Collection[str], cluster: Cluster) -> list[Command]:

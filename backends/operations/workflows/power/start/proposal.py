@@ -40,6 +40,7 @@ from backends.operations.workflows.power.start.plan import (
     list_shutdowns,
 )
 from backends.operations.workflows.power.start.run import run_start
+from backends.operations.workflows.reboot.preconditions import list_members
 
 
 async def propose_start(context: Context, options: StartOptions) -> Proposal[StartPlan]:
@@ -188,6 +189,10 @@ def _list_warnings(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
         is_unseen = cluster.stale_pacemaker() or not cluster.quorum
         fencing = f"Pacemaker will fence {name} if it is missing, and " if is_unseen else ""
         yield f"{fencing}the VMs of {name} will start elsewhere"
+    members = list_members(cluster)
+    missing = [name for name in members if name in plan.options.without]
+    if missing and 2 * len(missing) >= len(members) and not readiness.has_quorum(cluster):
+        yield f"there may be no quorum without {all_of(missing)}, and no VM starts until there is"
     for name, mark in edits.list_disabled(cluster).items():
         if not mark.nodes and cluster.vm(name):
             yield f"{name} was down but not disabled, so Pacemaker may start it at the end"

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
-from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
 from backends.model.resources import Resource
 from backends.model.shutdown import ResourceMark
 from backends.model.text import some_of
@@ -65,6 +66,20 @@ def has_quorum(cluster: Cluster) -> bool:
     if cluster.stale_pacemaker() or cluster.dc is None:
         return False
     return bool(cluster.quorum) or cluster.no_quorum_policy == "ignore"
+
+
+def count_fencings(cluster: Cluster) -> Counter[str]:
+    """Return how often each node has been fenced. Unfencing does not count."""
+    return Counter(e.node for e in cluster.fencing if e.status == "success" and e.action != "on")
+
+
+def list_fenced(cluster: Cluster, earlier: Counter[str] | None = None) -> list[str]:
+    """Return the nodes that a cluster with quorum has fenced, and that have not returned.
+    `earlier`: the fencings that do not count."""
+    if not has_quorum(cluster):
+        return []
+    fenced = count_fencings(cluster) - Counter(earlier)
+    return [n.name for n in cluster.nodes if n.name in fenced and n.state is NodeState.OFFLINE]
 
 
 def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:

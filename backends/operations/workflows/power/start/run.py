@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.health.holdups import find_pending, format_start
 from backends.analysis.hosts import why_start_fails
 from backends.model.cluster import Cluster
 from backends.model.consent import MigrationTerms
@@ -16,7 +17,6 @@ from backends.model.overview import Fate, Row
 from backends.model.plan import Command
 from backends.model.power import SHUTDOWN_RUN
 from backends.model.replace import replace
-from backends.model.shutdown import START_CLUSTER
 from backends.model.text import all_of, some_of, with_reason
 from backends.operations.checks.feasibility import Judgement, confirm_facts
 from backends.operations.checks.second_instances import rule_out_second_instances
@@ -31,7 +31,7 @@ from backends.operations.states import is_calm, wait_until_settled
 from backends.operations.supervising.lifecycle import supervise
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.journal import journaled
-from backends.operations.workflows.power.start import at_boot, membership, readiness
+from backends.operations.workflows.power.start import membership, readiness
 from backends.operations.workflows.power.start.disks import find_start_faults
 from backends.operations.workflows.power.start.leftovers import revert_leftovers
 from backends.operations.workflows.power.start.plan import (
@@ -64,10 +64,10 @@ async def run_start(proposal: Proposal[StartPlan], run: Run) -> None:
         is_unchanged = run.cluster.version == before and not isinstance(error, WorkflowFailed)
         if is_unchanged or not run.cluster.shutdown:
             raise
-        raise WorkflowFailed(
-            with_reason("the start is incomplete", error.text),
-            fix=f"{error.fix or 'resolve that'}, then repeat `{START_CLUSTER}`",
-        ) from error
+        fix = error.fix or "resolve that"
+        if not isinstance(error, membership.HeldUp):
+            fix += f", then repeat `{format_start(proposal.plan.options.without)}`"
+        raise WorkflowFailed(with_reason("the start is incomplete", error.text), fix=fix) from error
 
 
 class _Start:
@@ -105,14 +105,14 @@ class _Start:
         left = {vm: why for vm, why in (refused | waiting).items() if vm in disabled}
         late = self._nodes.admit_latecomers()
         not_enabled += await nodes.try_round(run, nodes.plan_enabling(run.cluster, late))
-        joined += [name for name in late if name not in not_enabled]
+        joined = [name for name in self._nodes.names if name not in not_enabled]
         left_domains = await self._start_domains()
-        # Nothing is left of the shutdown on a node that was outside the cluster before it.
-        outsiders = at_boot.list_outsiders(run.cluster) if self._options.is_at_boot else []
-        await self._change_nodes(membership.unmark, [*joined, *outsiders])
+        await self._change_nodes(membership.unmark, joined)
         await self._change(partial(edits.remove_marks, {*left, *self._plan.reserved}))
-        # Storage may still come, so the unit's next attempt looks at those VMs again.
-        given_up = refused if self._options.is_at_boot else left
+        # Storage or a VM's own node may still come, so the unit's next attempt looks again.
+        homeless = [vm for vm, home in self._plan.homes.items() if home in self._nodes.left_out]
+        hopeless = [vm for vm, why in refused.items() if why != _NO_ROOM or vm not in homeless]
+        given_up = hopeless if self._options.is_at_boot else [*left]
         await self._change(partial(edits.leave_to_operator, given_up))
         self._require_all_started(left | left_domains)
         if not_enabled:
@@ -139,6 +139,8 @@ class _Start:
 
         if _NO_ROOM in by_reason:
             fix = "make room, or accept that a node is overfilled"
+        elif pending := find_pending(run.cluster):
+            fix = membership.format_steps(pending)
         elif left:
             fix = "resolve that, or use `vmferry start VM`"
         else:
@@ -193,7 +195,7 @@ class _Start:
     async def _find_missing_services(self) -> list[str]:
         """Name what the VMs still wait for: nodes or quorum, and after those the services."""
         cluster = self._run.cluster
-        members = readiness.find_missing_members(cluster, self._nodes.names)
+        members = self._nodes.find_missing_members()
         return members or [*readiness.find_missing_services(cluster, self._needs, self._without)]
 
     async def _wait_while_services_start(self) -> None:
@@ -211,15 +213,10 @@ class _Start:
             return [] if is_given_up else await self._find_missing_services()
 
         await self._nodes.wait_for(find_starting)
-        self._require_quorum()
+        membership.require_quorum(run.cluster)
         self._late = readiness.list_inactive_services(run.cluster, self._needs, self._without)
         if missing := await self._find_missing_services():
             run.say(Stage.FOLLOWING, f"going on without {some_of(missing)}", is_note=True)
-
-    def _require_quorum(self) -> None:
-        """Raise `WorkflowFailed` if there is no quorum, or a node has yet to be fenced."""
-        if missing := readiness.find_missing_members(self._run.cluster, ()):
-            raise WorkflowFailed(f"the VMs have to wait for {some_of(missing)}")
 
     async def _start_domains(self) -> dict[str, str]:
         """Start the guests without a resource. Return those that stay off, with the reasons."""
