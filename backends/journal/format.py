@@ -4,6 +4,7 @@ A file begins with a line that names the format and the vmferry that wrote it. F
 such line. The intent follows, then notes, and finally the outcome, once the workflow has ended.
 Format 3 has the same lines as format 2, but whoever finishes it must also revert its records in the
 CIB. The last builds that wrote format 2 already made such records.
+Format 4 is written only for a rolling reboot with an update command. 0.4.0 wrote those as format 3.
 
 Fields, tags and kinds must keep their names, because files of every earlier version are read. A new
 field with a default needs no new format. A change that an older vmferry must not ignore does.
@@ -11,6 +12,7 @@ field with a default needs no new format. A change that an older vmferry must no
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Any
 
@@ -22,6 +24,7 @@ from backends.journal.intents import (
     EvacuationIntent,
     Evacuee,
     Intent,
+    RebootIntent,
     SupervisionIntent,
     UnknownIntent,
 )
@@ -35,6 +38,9 @@ from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 
 FORMAT = 3
+"""Of most files, so that earlier versions can finish them."""
+FORMAT_WITH_UPDATE = 4
+"""The latest. 0.3.0 would reboot a node whatever became of its update."""
 
 Trip = tuple[str, str | None, str | None]
 """A VM, its node before, and its node afterwards; `None` where it was stopped."""
@@ -111,6 +117,16 @@ _OF_EVERY_INTENT = {"type": "intent", "vm": "", "source": None, "target": None, 
 """Earlier versions need these fields."""
 
 
+def choose_format(entries: Iterable[Header | Entry]) -> int:
+    """Return the format that a file with these lines needs."""
+    for entry in entries:
+        if isinstance(entry, RebootIntent) and entry.reboot.update:
+            return FORMAT_WITH_UPDATE
+        if isinstance(entry, Note) and entry.update:
+            return FORMAT_WITH_UPDATE
+    return FORMAT
+
+
 def encode(entry: Header | Entry) -> bytes:
     is_intent = isinstance(entry, Intent)
     return msgspec.json.encode(
@@ -143,7 +159,7 @@ def read(data: bytes) -> Contents:
         del lines[-1], read_lines[-1]
     whole, version = b"".join(lines), 1
     if read_lines and isinstance(header := read_lines[0], Header):
-        if header.format > FORMAT:
+        if header.format > FORMAT_WITH_UPDATE:
             by = f"vmferry {header.vmferry}" if header.vmferry else "a later version of vmferry"
             return Contents(whole=whole, trouble=f"{by} wrote it in another format")
         version = header.format

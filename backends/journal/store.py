@@ -27,13 +27,13 @@ import platformdirs
 
 from backends.journal.fingerprint import Fingerprint, fingerprint, is_same_cluster
 from backends.journal.format import (
-    FORMAT,
     Closed,
     Contents,
     End,
     Entry,
     Header,
     Note,
+    choose_format,
     encode,
     read,
     with_header,
@@ -70,8 +70,8 @@ class JournalEntry:
     def __init__(self, path: Path, descriptor: int, contents: Contents) -> None:
         self.path = path
         self._format = contents.format
-        self._replaced: int | None = None
-        """The descriptor of the file that `_upgrade` has replaced."""
+        self._replaced: list[int] = []
+        """The descriptors of the files that `_upgrade` has replaced."""
         self._descriptor: int | None = descriptor
         self._entries = list(contents.entries)
         self._length = len(contents.whole)
@@ -115,10 +115,10 @@ class JournalEntry:
 
     def release(self) -> None:
         """Release the lock. If the workflow has not ended, the next start finds it."""
-        for descriptor in (self._descriptor, self._replaced):
+        for descriptor in (self._descriptor, *self._replaced):
             if descriptor is not None:
                 os.close(descriptor)
-        self._descriptor = self._replaced = None
+        self._descriptor, self._replaced = None, []
 
     def write(self, *entries: Header | Entry) -> None:
         """Append these entries and wait until they are on disk.
@@ -130,9 +130,10 @@ class JournalEntry:
             data = b"\n" + data
         if self._descriptor is None:
             raise BadConfiguration(f"{self.path} is closed", fix="start vmferry again")
+        needed = choose_format((*self._entries, *entries))
         try:
-            if self._format < FORMAT and any(isinstance(entry, Note) for entry in entries):
-                self._upgrade(self._descriptor)
+            if self._format < needed and any(isinstance(entry, Note) for entry in entries):
+                self._upgrade(self._descriptor, needed)
             # If the last line was cut off, it is removed before the first new line is written.
             os.ftruncate(self._descriptor, self._length)
             _write_all(self._descriptor, data, self._length)
@@ -153,13 +154,13 @@ class JournalEntry:
         self._lacks_newline = False
         self._entries.extend(entry for entry in entries if not isinstance(entry, Header))
 
-    def _upgrade(self, old: int) -> None:
-        """Replace the file atomically by a copy in the current format, so that an earlier version
+    def _upgrade(self, old: int, needed: int) -> None:
+        """Replace the file atomically by a copy in the needed format, so that an earlier version
         does not finish what this one continues. Raises `OSError`.
 
         The old file stays locked, because another process may just have opened it.
         """
-        data = with_header(os.pread(old, self._length, 0), Header(vmferry=_version()))
+        data = with_header(os.pread(old, self._length, 0), Header(needed, _version()))
         new, draft = tempfile.mkstemp(dir=self.path.parent)
         try:
             fcntl.flock(new, fcntl.LOCK_EX)
@@ -172,8 +173,9 @@ class JournalEntry:
             os.close(new)
             Path(draft).unlink()
             raise
-        self._replaced, self._descriptor = old, new
-        self._length, self._format = len(data), FORMAT
+        self._replaced.append(old)
+        self._descriptor = new
+        self._length, self._format = len(data), needed
         _sync(self.path.parent)
 
 
@@ -204,8 +206,9 @@ class Journal:
             self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
             fcntl.flock(descriptor, fcntl.LOCK_EX)
-            entry = JournalEntry(path, descriptor, Contents())
-            entry.write(Header(vmferry=_version()), intent)
+            header = Header(choose_format([intent]), _version())
+            entry = JournalEntry(path, descriptor, Contents(format=header.format))
+            entry.write(header, intent)
             _sync(self._directory)
         except OSError as error:
             if descriptor is not None:

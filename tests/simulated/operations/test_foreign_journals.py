@@ -138,7 +138,7 @@ def rewritten(change: Callable[[list[dict[str, Any]]], object]) -> Callable[[Pat
 @pytest.mark.parametrize(
     ("damage", "says"),
     [
-        (rewritten(lambda lines: lines[0].update(format=4, vmferry="0.9")), "vmferry 0.9 wrote it"),
+        (rewritten(lambda lines: lines[0].update(format=5, vmferry="0.9")), "vmferry 0.9 wrote it"),
         (rewritten(lambda lines: lines[1].update(kind="rebalance")), "'rebalance' of web1"),
         (rewritten(lambda lines: lines.pop(0) and lines[0].update(kind="new")), "'new' of web1"),
         (rewritten(lambda lines: lines[1].update(at="noon")), "damaged: Expected `float`"),

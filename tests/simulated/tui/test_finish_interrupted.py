@@ -25,7 +25,7 @@ def left_open(journal: Journal, backend: SimulatedBackend) -> Path:
 async def test_what_a_later_version_wrote_is_reported(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 1, "calm")
     file = left_open(journal, backend)
-    header = '{"type":"journal","format":4,"vmferry":"9.0"}'
+    header = '{"type":"journal","format":5,"vmferry":"9.0"}'
     file.write_text("\n".join((header, *file.read_text().splitlines()[1:], "")))
     async with at_the_app(backend, journal) as operator:
         await operator.until_sees("another format")

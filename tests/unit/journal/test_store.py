@@ -18,8 +18,8 @@ import pytest
 
 from backends.journal import store as module
 from backends.journal.fingerprint import Fingerprint
-from backends.journal.format import Header
-from backends.journal.intents import KINDS, Evacuee, MoveIntent
+from backends.journal.format import Header, read
+from backends.journal.intents import KINDS, Evacuee, MoveIntent, RebootIntent
 from backends.journal.store import Closed, Journal, JournalEntry, Note
 from backends.model.cluster import Cluster
 from backends.model.consent import AcceptedLoss, MigrationTerms, Risk
@@ -194,6 +194,19 @@ def test_new_file_has_format_3(journal: Journal) -> None:
     act = journal.create_entry(INTENT)
     act.release()
     assert act.path.read_bytes().startswith(b'{"type":"journal","format":3,')
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "formats"), [("", None, (3, 3)), ("up", None, (4, 4)), ("", "up", (3, 4))]
+)
+def test_only_an_update_command_needs_format_4(journal: Journal, first, later, formats) -> None:
+    reboot = RollingReboot(("alpha",), "mine", update=first)
+    act = journal.create_entry(RebootIntent(cluster="lab", at=INTENT.at, reboot=reboot))
+    before = read(act.path.read_bytes()).format
+    act.note("accepted", "continued", update=later)
+    act.release()
+    assert (before, read(act.path.read_bytes()).format) == formats
+    assert [texts(found) for found in interrupted(journal)] == [["continued"]]
 
 
 @pytest.fixture(params=[b"", b'{"type":"journal","format":2}\n'], ids=["format 1", "format 2"])
