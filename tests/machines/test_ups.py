@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from lab import cache
+from lab import cache, network
 from lab.guest import TICK
 from lab.system import call, wait
 from machines.machine import PATIENCE_S
@@ -32,6 +32,10 @@ systemctl restart nut-driver-enumerator nut-server"""
 WATCH_UPS = """cd /etc/nut
 echo MODE=netclient >nut.conf
 echo 'MONITOR rack@alpha 1 node test secondary' >>upsmon.conf"""
+CONFINE_NUT = r"""mkdir -p /etc/systemd/system/nut-monitor.service.d
+printf '[Service]\nProtectHome=yes\n' >/etc/systemd/system/nut-monitor.service.d/home.conf
+systemctl daemon-reload"""
+"""As on openSUSE. It hides root's SSH key from the hook."""
 FAIL_MAINS = "upsrw -s ups.status=OB -u node -p test rack@alpha"
 """The driver forgets this when its node goes off, so the mains are back at the next boot."""
 LOG = "journalctl --no-hostname -t vmferry -t nut-monitor -t upssched"
@@ -44,13 +48,34 @@ def install(rack, node):
     node.run(f"echo 'alpha,bravo {cache.public('host-alpha')}' >.ssh/known_hosts")
     node.run("dpkg --install vmferry.deb")
     node.run(ENABLE_CLUSTER)
+    node.run(CONFINE_NUT)
     node.run(SERVE_UPS if node is rack.alpha else WATCH_UPS)
 
 
-def follow_guide(node):
-    for path in ("/etc/nut/upsmon.conf", "/etc/nut/upssched.conf"):
-        node.run(f"echo {shlex.quote(find_block(GUIDE, f'# {path}'))} >>{path}")
+def follow_guide(rack, node):
+    if node is rack.alpha:
+        role, names = "the primary", ("upsmon.conf", "upssched.conf")
+    else:
+        role, names = "each secondary", ("upsmon.conf",)
+    for name in names:
+        lines = find_block(GUIDE, f"# /etc/nut/{name} on {role}")
+        node.run(f"echo {shlex.quote(lines)} >>/etc/nut/{name}")
     print(node.run(find_block(GUIDE, "systemctl enable vmferry-start")), flush=True)
+
+
+def assert_nut_is_confined(node):
+    show = "systemctl show nut-monitor --value --property"
+    assert node.run(f"{show} ProtectHome").strip() == "yes"
+    assert node.run(f"ls -A /proc/$({show} MainPID)/root/root").split() == []
+
+
+def read_boot_id(node):
+    return node.run("tr -d - </proc/sys/kernel/random/boot_id").strip()
+
+
+def count_logins_from_alpha(node, boot_id):
+    log = node.run(f"journalctl --output cat _BOOT_ID={boot_id} -t sshd -t sshd-session")
+    return log.count(f"Accepted publickey for root from {network.address('alpha')} ")
 
 
 def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
@@ -58,8 +83,12 @@ def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
         nodes = rack.machines.values()
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(install, rack), nodes))
-            list(pool.map(follow_guide, nodes))
+            list(pool.map(partial(follow_guide, rack), nodes))
         rack.alpha.wait_until("[ $(upsc -c rack@alpha | wc -l) = 2 ]")
+        for node in nodes:
+            assert_nut_is_confined(node)
+        first_boot = read_boot_id(rack.bravo)
+        rehearsed = count_logins_from_alpha(rack.bravo, first_boot)
 
         rack.alpha.run(FAIL_MAINS)
         rack.log_out()
@@ -86,3 +115,6 @@ def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
         for node in nodes:
             node.run("mountpoint /srv/vms; systemctl is-enabled pacemaker")
             assert len(node.run("journalctl --quiet --list-boots").splitlines()) == 2
+        # Without a login, each node's own hook would still have powered it off.
+        logins = count_logins_from_alpha(rack.bravo, first_boot)
+        assert logins > rehearsed, "the shutdown on alpha did not log in to bravo"

@@ -9,8 +9,9 @@ from backends.clusters.simulated import SimulatedBackend, probes
 from backends.clusters.simulated.domains import start_by_hand
 from backends.model.errors import NotPermitted
 from backends.model.findings import Facts
+from support.guides import find_block, read_guide
 
-FAILED, REFUSED = 1, 4
+FAILED, USAGE, REFUSED = 1, 2, 4
 
 
 class Site:
@@ -200,3 +201,20 @@ def test_last_line_names_the_guest_whose_power_was_cut(site, code):
 def test_allow_reboot_is_accepted_but_not_advertised(site):
     site.rehearse("--allow-reboot")
     assert "--allow-reboot" not in site.run("--help").out
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("", 0),
+        (find_block(read_guide("power-cut"), "[clusters."), 0),
+        ("read_only = true", USAGE),
+        ('default = "a"\n[clusters.a]\nhosts = ["alpha"]\nread_only = true', USAGE),
+        ('[clusters.a]\nhosts = ["alpha"]', USAGE),
+    ],
+)
+def test_only_the_hooks_rehearsal_fails_for_settings_of_no_use(site, tmp_path, text, code):
+    (tmp_path / "ups.toml").write_text(text)
+    options = f"--config {tmp_path}/ups.toml --within 30m --dry-run"
+    site.run(options)
+    site.run(f"{options} --check-config", code)

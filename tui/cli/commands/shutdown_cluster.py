@@ -17,7 +17,12 @@ from backends.operations.workflows.power.shutdown.options import POWER_OFF, Dept
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.rehearsal import rehearse, require_success, shutdown_document
+from tui.cli.runner.rehearsal import (
+    rehearse,
+    require_success,
+    require_usable_configuration,
+    shutdown_document,
+)
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import cluster_subject
 from tui.cli.session import Session
@@ -57,6 +62,9 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
     is_flag=True,
     help="Go on although the nodes serve storage such as Ceph, which you have prepared.",
 )
+# Only for packaging/vmferry-ups: its rehearsal, and the seconds since its first call.
+@click.option("--check-config", is_flag=True, hidden=True)
+@click.option("--elapsed", "elapsed_s", default=0, hidden=True)
 @takes_change_options(yes="Do not ask.", allow_reboot=None)
 def shutdown_cluster(
     session: Session,
@@ -65,6 +73,8 @@ def shutdown_cluster(
     within: str | None,
     command: str,
     storage_prepared: bool,
+    check_config: bool,
+    elapsed_s: int,
 ) -> int:
     """Shut down all guests, then stop storage and all other resources. On request, also stop
     Pacemaker and power the nodes off.
@@ -86,6 +96,8 @@ def shutdown_cluster(
         raise click.UsageError(f"--poweroff-command: {error}") from None
     if not words:
         raise click.UsageError("--poweroff-command needs a command")
+    if check_config:
+        require_usable_configuration(session.options)
     within_s = None if within is None else duration_s(within)
     usual_depth = Depth.STORAGE if within_s is None else Depth.NODES
     depth = Depth[until.upper()] if until else usual_depth
@@ -102,8 +114,11 @@ def shutdown_cluster(
         return connect(partial(_shut_down, options))
     if not given.yes:
         return connect(partial(_shut_down_in_time, options), within_s=within_s)
-    left_s = session.began + within_s - time.monotonic()
-    body = partial(_shut_down_in_time, replace(options, began=session.began))
+    began = session.began
+    if 0 < elapsed_s < within_s:  # An older call was cancelled, or this node would be off.
+        began -= elapsed_s
+    left_s = began + within_s - time.monotonic()
+    body = partial(_shut_down_in_time, replace(options, began=began))
     # The caller needs the rest of the time to power off a node that cannot reach the cluster.
     return connect(body, wait_s=left_s / 2, within_s=left_s * 2 / 3)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.model.errors import NotPermitted, Refused
+from backends.model.errors import BadConfiguration, NotPermitted, Refused
 from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.planning.proposal import Level, Remark
@@ -15,6 +15,7 @@ from backends.operations.workflows.power.shutdown.proposal import (
     add_obstacles,
     list_losses,
 )
+from tui.cli.config import Options, resolve
 from tui.cli.formats.proposal import actions_document
 from tui.cli.runner.options import ChangeOptions
 
@@ -24,6 +25,21 @@ _CURES = {
     Kind.NOT_PERMITTED: "run it as root",
 }
 _OPTIONS = {Kind.STATE_LOSS: "--allow-state-loss", Kind.NOT_CHECKED: "--allow-unchecked"}
+
+
+def require_usable_configuration(options: Options) -> None:
+    """Raise `BadConfiguration` for settings that a dry run accepts, but that the real run would
+    refuse or ignore."""
+    target, where = resolve(options), str(options.config)
+    if target.read_only:
+        raise BadConfiguration("read_only forbids the shutdown", where=where, fix="remove that key")
+    if target.other_clusters and not target.hosts:
+        name = target.other_clusters[0]
+        raise BadConfiguration(
+            f"[clusters.{name}] would be ignored, because there is no default",
+            where=where,
+            fix=f'if this node belongs to it, make default = "{name}" the first line',
+        )
 
 
 async def rehearse(proposal: ShutdownProposal, given: ChangeOptions) -> ShutdownProposal:
