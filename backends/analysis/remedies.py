@@ -22,7 +22,8 @@ class Remedy(Struct, frozen=True):
 _REMEDIES = (
     Remedy(
         "secret not found|secret .* does not have a value",
-        "define the secret on {node} with the same UUID (virsh secret-define, secret-set-value)",
+        "define the secret on {node} and each other node that lacks it, with the same UUID and "
+        "value (virsh secret-define, secret-set-value)",
         (Topic.STORAGE, Topic.DEVICES),
     ),
     Remedy(
@@ -37,43 +38,57 @@ _REMEDIES = (
     ),
     Remedy(
         "lockspace for path .* does not exist",
-        "restart libvirt on {node}, so that it registers its lockspace with virtlockd",
+        "while no VM migrates, restart libvirtd or virtqemud on {node} (never virtlockd), so that"
+        " it registers its lockspace; put the node in maintenance mode meanwhile, or a failed "
+        "monitor may reboot its guests",
         (Topic.LOCKING,),
     ),
     Remedy(
         # The latter is all that libvirt says of ssh's error after a long banner.
         r"permission denied \(|cannot recv data.*value too large",
-        "check that sshd on {node} admits the other nodes (PermitRootLogin), and has their keys",
+        "check that sshd on {node} admits the user of the migration URI, and that this account "
+        "has the public key of root of each other node",
         (Topic.TRANSPORT,),
     ),
     Remedy(
         "host key verification|authentication failed|certificate",
-        "repair the keys or certificates with which the other nodes log in to {node}",
+        "repair the keys or certificates with which the other nodes log in to {node}; accept a "
+        "new host key only if its fingerprint is that on {node}",
         (Topic.TRANSPORT,),
     ),
     Remedy(
-        "unable to resolve|could not resolve|resolved to localhost|to the same host",
-        "give {node} a name and a host UUID of its own, and have each node resolve that name",
+        "unable to resolve|could not resolve|resolved to localhost",
+        "make the name of {node} resolve to its real address on every node, itself included",
+        (Topic.NAMES,),
+    ),
+    Remedy(
+        "to the same host",
+        "give {node} a host name and a host UUID of its own, but keep its name in Pacemaker; "
+        "libvirt must be restarted there, with the node in maintenance mode",
         (Topic.NAMES,),
     ),
     Remedy(
         "unable to connect to server|connect to host|no route to host|failed to connect socket",
-        "have libvirt listen on {node}, and open its port and the migration ports (49152-49215)",
+        "check that libvirt on {node} runs and can be reached; open the port of the migration URI"
+        " and 49152-49215 there, to the other nodes only",
         (Topic.TRANSPORT, Topic.LIBVIRT),
     ),
     Remedy(
         "interface MTU|bridge.*no such device|network not found|network .* is not active",
-        "create or start that bridge or network on {node}",
+        "create or start that bridge or network on {node}, also at boot; do not restart its whole"
+        " network, which may get the node fenced",
         (Topic.DEVICES,),
     ),
     Remedy(
         'failed to get .*" lock|is locked|failed to acquire lock',
-        "find the process that has the disk open; do not break the lock while it runs",
+        "look on every node for the process that has the disk open; it may be the guest itself, "
+        "so neither kill it nor break the lock",
         (Topic.LOCKING,),
     ),
     Remedy(
         "unsafe migration",
-        "put the disks on shared storage, with cache='none'",
+        "put the disks on shared storage while the guest is shut down, and set cache='none' in "
+        "its config file on every node; that takes a stop and a start of the guest",
         (Topic.STORAGE,),
     ),
     Remedy(
@@ -83,22 +98,27 @@ _REMEDIES = (
     ),
     Remedy(
         "cannot access (storage|backing) file|could not open|storage (pool|volume) not found",
-        "make that disk available on {node}, under the same path",
+        "make the storage with that file available on {node}, under the same path; never use a "
+        "copy of a disk, or mount ext4 or XFS on two nodes",
         (Topic.STORAGE,),
     ),
     Remedy(
         "machine type",
-        "install the same QEMU on {node}, or choose a machine type that all nodes have",
+        "install the same QEMU on {node}; or set a machine type that all nodes have in the config"
+        " file on every node, which takes a stop and a start of the guest",
         (Topic.CPU, Topic.DEVICES, Topic.LIBVIRT),
     ),
     Remedy(
         r"\bCPU\b",
-        "choose a CPU model that all nodes have (virsh hypervisor-cpu-baseline)",
+        "set a CPU model that all nodes have (virsh hypervisor-cpu-baseline) in the config file "
+        "on every node; that takes a stop and a start of the guest, which loses the other CPU "
+        "features",
         (Topic.CPU,),
     ),
     Remedy(
         "cannot allocate memory|out of memory|hugetlbfs|huge ?pages",
-        "free memory or reserve huge pages on {node}",
+        "move other VMs off {node}; if the guest uses huge pages, reserve more there, which takes"
+        " that memory from the other guests",
         (Topic.MEMORY,),
     ),
 )

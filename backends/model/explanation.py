@@ -20,6 +20,8 @@ class Alternative(Struct, frozen=True):
     what: str
     planned: tuple[Action, ...]
     """What the scheduler would then have done with the VM: nothing, or a live migration."""
+    caveat: str | None = None
+    """What the change costs or requires."""
 
 
 class Remainder(Struct, frozen=True):

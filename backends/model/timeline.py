@@ -26,6 +26,8 @@ class OutageKind(StrEnum):
     ENDED = "ended by itself"
     """Pacemaker found it not running: its guest had shut down, or somebody had ended it."""
     LOST = "lost with its node"
+    NOT_STARTED = "failed to start"
+    """It was to be started, and had not been running."""
 
 
 class Outage(Struct, frozen=True):
@@ -84,6 +86,8 @@ class Entry(Struct, frozen=True):
     """Of a failed operation. `text` quotes it."""
     is_of_migration: bool = False
     """Whether it changes the operations `migrate_to` or `migrate_from`."""
+    guest_end: str | None = None
+    """How the guest had ended before, without Pacemaker's doing, according to QEMU's log."""
 
     @property
     def worst(self) -> Severity:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement
-from backends.analysis.health.advice import list_causes, omit_told_reasons, omit_told_remainders
+from backends.analysis.health.advice import list_causes, omit_told_remainders
 from backends.analysis.health.problems import Health, Problem, Step
 from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.analysis.health.text import moment_of
@@ -121,6 +121,7 @@ class ExplainAction:
     def _compose_dialog(self, question: _Question) -> Shown:
         """Return the dialog's text and keys as of now: while it is open, a timeout comes nearer, or
         passes."""
+        from backends.history.why.repeats import brief_placement, omit_offered
         from tui.actions.why_text import cause_lines, explanation_text
 
         cluster = self._runner.backend.cluster
@@ -139,8 +140,9 @@ class ExplainAction:
         keys = {step.key for step in steps if step.key is not None}
 
         if now is not None:
-            now = omit_told_reasons(now, causes)
+            now = brief_placement(now, causes)
         if past is not None:
+            past = omit_offered(past, causes)
             past = _trim_remainders(past, causes, keys, is_vm=cluster.vm(subject) is not None)
             keys |= {each.key for each in past.remainders if each.key is not None}
 

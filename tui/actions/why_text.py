@@ -12,14 +12,16 @@ from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import Presence, presence
 from backends.history.timeline.grouping import FENCED
+from backends.history.why.repeats import brief_decision, without_told_errors
 from backends.history.why.text import (
     CASUALTIES,
     author,
-    decision_text,
     fixes,
     further_failures,
     outage_text,
+    saving_text,
     summary,
+    without_guest_end,
 )
 from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation, PlacementReasons
@@ -52,11 +54,15 @@ def explanation_text(
     for event in reversed(seen[-_MOST_SEEN:]):
         glyph, tone = MARKS[event.severity]
         lines.append(styled(f"{glyph} {event.text}", tone))
-    if outcome := list(_outcome(past, at, has_problem=bool(wrong)) if past else ()):
+    if outcome := list(_outcome(past, at, _plain(wrong)) if past else ()):
         lines += [Content(""), *outcome] if lines and outcome[0].plain else outcome
-    lines += _past(past, at) if past else ()
+    lines += _past(past, at, _plain(lines)) if past else ()
     lines += _reasons(now) if now else ()
     return Content("\n").join(lines or [styled("nothing is known about it", Tone.MUTED)])
+
+
+def _plain(lines: Sequence[Content]) -> str:
+    return "\n".join(each.plain for each in lines)
 
 
 def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
@@ -100,8 +106,8 @@ def _step(step: Step) -> Content:
     return keyed(step.key, step.text) if step.key else keyed("→", step_text(step))
 
 
-def _outcome(past: Explanation, at: float, *, has_problem: bool) -> Iterator[Content]:
-    """What happened last, in a sentence, and what it has left."""
+def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
+    """What happened last, in a sentence, and what it has left. `told`: the present problems."""
     if past.event is None or not past.summary:
         return
     glyph, tone = MARKS[past.event.severity]
@@ -110,11 +116,13 @@ def _outcome(past: Explanation, at: float, *, has_problem: bool) -> Iterator[Con
     when = f"{moment_text(past.event.at, at)} " if past.outage is None else ""
     # Between a problem and its events, a sentence that only quotes them would add nothing.
     quotation = summary(past.chain or (past.event,), casualties=past.casualties)
-    is_repetition = has_problem and past.outage is None and past.summary == quotation
+    is_repetition = bool(told) and past.outage is None and past.summary == quotation
     if not is_repetition:
-        yield styled(f"{glyph} {when}{past.summary.partition(f'. {CASUALTIES}')[0]}", tone)
-    yield from (styled(f"  {text}", Tone.BAD) for text in further_failures(past, at))
-    yield from (styled(f"  Fix: {text}") for text in fixes(past))
+        text = past.summary.partition(f". {CASUALTIES}")[0]
+        yield styled(f"{glyph} {when}{without_told_errors(text, told, past)}", tone)
+    for text in further_failures(past, at):
+        yield styled(f"  {without_told_errors(text, told + past.summary, past)}", Tone.BAD)
+    yield from (styled(f"  Fix: {text}") for text in fixes(past, told))
     has_cause = past.event.vm is None and len(past.chain) > 1
     if has_cause and past.chain[-2].text not in past.summary:
         yield styled(f"  This happened because {past.chain[-2].text}", tone)
@@ -142,27 +150,28 @@ def _reasons(now: PlacementReasons) -> Iterator[Content]:
         yield styled(with_reason(f"  {place.node}", "; ".join(place.reasons)), Tone.MUTED)
 
 
-def _past(past: Explanation, at: float) -> Iterator[Content]:
+def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
     if past.event is None:
         if past.since is not None:
             yield styled(f"No event was found since {moment_text(past.since, at)}.", Tone.MUTED)
         return
     yield from heading("What happened")
     fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]
-    steps = [(e.at, MARKS[e.severity], f"{e.text}{author(e)}") for e in (*past.chain, *fencings)]
+    steps = [
+        (e.at, MARKS[e.severity], without_guest_end(e, told) + author(e))
+        for e in (*past.chain, *fencings)
+    ]
     if past.decision is not None:
-        decided = decision_text(past.decision)
-        for entry in past.chain:  # each has a line of its own
-            decided = decided.removesuffix(f": {entry.text}")
+        decided = brief_decision(past.decision, past)
         steps.append((past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided))
     for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
         when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)
-        yield Content.assemble(when, styled(f"{glyph} ", tone), styled(text))
+        event = styled(without_told_errors(text, told, past))
+        yield Content.assemble(when, styled(f"{glyph} ", tone), event)
     if past.savings:
         yield from heading("What would have prevented it, according to the scheduler")
     for saving in past.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
-        yield styled(f"  {saving.what}: {then}", Tone.OK)
+        yield styled(f"  {saving_text(saving)}", Tone.OK)
     if past.doubts:
         yield from heading("What could not be checked")
     for doubt in past.doubts:

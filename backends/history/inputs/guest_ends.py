@@ -24,7 +24,8 @@ ASK = (
     "| tail -n 10000",
 )
 _LINE = re.compile(rf"([^/:]+)\.log[^:]*:(?:{_ENDED}|{_SIGNALLED})")
-_OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)")
+_OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)|from pid 1\b|^[12]\b")
+"""libvirt is not init, and sends neither SIGHUP nor SIGINT."""
 _QEMU_ENDS_WITHIN_S = 120.0
 """QEMU has ended this long after the signal."""
 _LIVES_ON = frozenset({"migrated", "saved", "failed", "daemon"})
@@ -35,10 +36,10 @@ _CRASHED = "crashed"
 _KILLED = "killed"
 """No word of libvirt, which takes a signal from another program for a shutdown."""
 _HOW = {
-    _KILLED: "a program other than libvirt had ended its QEMU process",
+    _KILLED: "another program had ended its QEMU process",
     "shutdown": "it had shut down by itself",
     _FORCED: "somebody had killed its QEMU process, as `virsh destroy` does",
-    _CRASHED: "its QEMU process had crashed",
+    _CRASHED: "its QEMU process had crashed or been killed",
 }
 _UNNOTICED_S = 3600.0
 """Monitors are rarely further apart."""
@@ -47,11 +48,17 @@ _SLACK_S = 1.5
 
 
 class GuestEnd(Struct, frozen=True):
-    """`reason`: libvirt's word for it."""
+    """`reason`: libvirt's word for it. `signal`: that of another program, and its sender."""
 
     node: str
     at: float
     reason: str
+    signal: str = ""
+
+    @property
+    def was_abrupt(self) -> bool:
+        """Whether it ended in a way in which Pacemaker never stops a guest."""
+        return self.reason in (_KILLED, _CRASHED)
 
     @property
     def was_forced(self) -> bool:
@@ -60,6 +67,8 @@ class GuestEnd(Struct, frozen=True):
 
     @property
     def text(self) -> str | None:
+        if self.signal:
+            return f"{_HOW[_KILLED]} with signal {self.signal}"
         return _HOW.get(self.reason)
 
 
@@ -78,12 +87,16 @@ def parse(node: str, answer: bytes) -> dict[str, list[GuestEnd]]:
             continue
         if signalled:
             signals[domain] = at, sender
+            if _OTHER_SENDER.search(sender):  # libvirt may be gone too, and log nothing.
+                found.setdefault(domain, []).append(GuestEnd(node, at, _KILLED, sender))
             continue
         signal_at, sender = signals.pop(domain, (at, ""))
         if reason in _LIVES_ON:
             continue
         if 0 <= at - signal_at <= _QEMU_ENDS_WITHIN_S:
-            at, reason = signal_at, _KILLED if _OTHER_SENDER.search(sender) else reason
+            if _OTHER_SENDER.search(sender):
+                continue
+            at = signal_at
         found.setdefault(domain, []).append(GuestEnd(node, at, reason))
     return {domain: sorted(each, key=lambda end: end.at) for domain, each in found.items()}
 
@@ -94,6 +107,8 @@ def end_of(
     """The end with which an outage began: the last one before it was noticed, or the first one
     after Pacemaker had decided on it. If its stop ended nothing, the guest had ended unnoticed
     after `up_since`."""
+    if outage.kind is OutageKind.NOT_STARTED:
+        return None
     own = [each for each in ends if each.node == outage.node]
     if outage.kind is OutageKind.ENDED:
         noticed = outage.began + _SLACK_S

@@ -15,6 +15,7 @@ from backends.history.inputs.logged_times import Logged, LoggedTime
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.grouping import FENCED, LOST
 from backends.history.timeline.vm_events import DID_NOT_RUN, POWER_CUT, active_on
+from backends.model.cluster import Operation
 from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
@@ -26,6 +27,8 @@ _SLACK_S = 1.5
 """Operation histories have whole seconds."""
 _STOPPED = "stopped"
 _START_FAILED = frozenset({"start-failed", "start-timed-out"})
+_NEEDS_GUEST = ("migrate_to-", "migrate_from-", "monitor-", "stop-")
+"""The failures that the end of a guest can cause."""
 
 NOTICED_S = 120.0
 """Corosync's timeouts and the election of a DC rarely take longer."""
@@ -52,8 +55,14 @@ def with_outages(
             own[each.vm].append(number)
     for vm, numbers in own.items():
         guest = _Guest(vm, inputs)
+        for place, number in enumerate(numbers):
+            if entries[number].kind.startswith(_NEEDS_GUEST):
+                earlier = [entries[each] for each in numbers[:place]]
+                how = guest.describe_end_before(entries[number], earlier, ends.get(vm, ()))
+                told[number] = replace(entries[number], guest_end=how)
         for down in guest.find_outages([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
-            end = end_of(down.outage, ends.get(vm, ()), guest.up_since(down.outage))
+            up_since = guest.up_since(down.outage.node, down.outage.began)
+            end = end_of(down.outage, ends.get(vm, ()), up_since)
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
@@ -67,10 +76,12 @@ def _attach_outage(entry: Entry, outage: Outage, end: GuestEnd | None, *, restar
     if entry.vm is None:
         return entry
     if _was_found_dead(entry) and end is not None and end.text is not None:
-        entry = replace(entry, text=f"{entry.text}; {end.text}")
-    elif entry.kind == _STOPPED and end is not None and end.text and end.at < int(entry.at):
+        entry = replace(entry, text=f"{entry.text}; {end.text}", guest_end=end.text)
+    elif entry.kind == _STOPPED and end is not None and end.text and end.at < int(outage.noticed):
         earlier = f"before that, {end.text}"
-        entry = replace(entry, text=f"{entry.text}; {earlier}", reason=earlier)
+        entry = replace(entry, text=f"{entry.text}; {earlier}", reason=earlier, guest_end=end.text)
+    elif end is not None and end.was_abrupt and end.at <= outage.noticed + _SLACK_S:
+        entry = replace(entry, guest_end=end.text)
     if entry.kind != "started" or outage.wanted:
         return replace(entry, outage=outage)
     text, down = entry.text, f"its guest was down for {span_text(outage.printed_s)}"
@@ -132,15 +143,25 @@ class _Guest:
             yield down  # It has not come back.
 
     def _begin_from_event(self, entry: Entry, place: str | None) -> _Down | None:
-        """Begin the outage of which this event is the first sign; `None` if the event does not show
-        that the guest ran before."""
+        """Begin the outage of which this event is the first sign; `None` if it begins none."""
         if entry.kind == _STOPPED:
+            if place is None and self._has_only_failed(entry):
+                return self._begin_outage(OutageKind.NOT_STARTED, entry.node, entry.at)
             return self._begin_outage(OutageKind.STOPPED, entry.node, entry.at)
         if _was_found_dead(entry):
             return self._begin_outage(OutageKind.ENDED, entry.node, entry.at)
         if entry.kind in _START_FAILED:
-            return self._infer_stop(OutageKind.STOPPED, entry, place)
+            stopped = self._infer_stop(OutageKind.STOPPED, entry, place)
+            return stopped or self._begin_outage(OutageKind.NOT_STARTED, entry.node, entry.at)
         return None
+
+    def _has_only_failed(self, stop: Entry) -> bool:
+        """Return whether a stop follows nothing but failed starts and probes."""
+        history = self._list_operations(stop.node, stop.at)
+        for each in history:
+            if each.rc == 0 or each.interval_ms or each.task not in ("start", "monitor"):
+                return False
+        return any(not each.succeeded and not each.pending for each in history)
 
     def _infer_reboot(self, number: int, start: Entry, place: str | None) -> _Down | None:
         """Return the outage before a successful start for which no stop is recorded, if any."""
@@ -159,11 +180,34 @@ class _Guest:
             return None
         return self._begin_outage(kind, node, decision.at)
 
-    def up_since(self, outage: Outage) -> float | None:
-        """Return since when Pacemaker had known that the guest runs on that node."""
-        before = self._find_input_before(outage.began)
+    def describe_end_before(
+        self, failure: Entry, earlier: Sequence[Entry], ends: Sequence[GuestEnd]
+    ) -> str | None:
+        """Say how the guest had ended when an operation failed, unless Pacemaker had ended it.
+        `earlier`: the events of the VM before the failure."""
+        began = failure.at - (failure.took_s or 0.0) - _SLACK_S
+        since = self.up_since(failure.node, failure.at) or began
+        if failure.kind.startswith("migrate_from-"):
+            since = max(since, began)  # Earlier ends there are those of earlier stays.
+        for each in earlier:
+            if each.kind in ("started", "migrated", _STOPPED) or each.kind.startswith("stop-"):
+                since = max(since, each.at + (each.took_s or 0.0) + _SLACK_S)
+        orderly_until = began if failure.kind.startswith("stop-") else failure.at
+        for end in reversed(ends):
+            until = failure.at + _SLACK_S if end.was_abrupt else orderly_until
+            if end.node == failure.node and since < end.at <= until:
+                return end.text
+        return None
+
+    def _list_operations(self, node: str | None, at: float) -> list[Operation]:
+        """Return the VM's history on a node, as it was last recorded before a moment."""
+        before = self._find_input_before(at)
         history = before.cib.history.get(self.vm, ()) if before is not None else ()
-        own = (each for each in history if each.node == outage.node and each.succeeded)
+        return [each for each in history if each.node == node]
+
+    def up_since(self, node: str | None, at: float) -> float | None:
+        """Return since when Pacemaker had known, at a moment, that the guest runs on that node."""
+        own = (each for each in self._list_operations(node, at) if each.succeeded)
         ups = (e.at + e.exec_ms / 1000 for e in own if e.at is not None and e.task in _UP)
         return max(ups, default=None)
 

@@ -14,7 +14,7 @@ from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import Constraint
-from backends.model.commands import constraint_commands, op_commands, resource_commands
+from backends.model.commands import constraint_commands, resource_commands
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
 from backends.model.timeline import Entry
@@ -23,31 +23,32 @@ from backends.pacemaker.xml import number, parse, truth
 
 ENDS_GUEST = frozenset({ActionKind.STOP, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
 _STARTS = frozenset({ActionKind.START, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
-BLOCK = "block"
 TIMED_OUT = "migrate_to-timed-out"
-_MIGRATIONS = ("migrate_to-", "migrate_from-", "migration-open")
 
 
 class Counterfactual(Struct, frozen=True):
     """Something that could have been different. `commands`: what would have made it so. `in_time`:
     whether the migration that timed out is simulated as successful. `without`: the leftover
-    constraints that would not exist. `cib`: the whole input as it would have been."""
+    constraints that would not exist. `cib`: the whole input as it would have been. `caveat`: what
+    it costs or requires."""
 
     what: str
     commands: tuple[Command, ...] = ()
     in_time: bool = False
     without: tuple[Constraint, ...] = ()
     cib: bytes | None = None
+    caveat: str | None = None
 
 
 class Case(Struct, frozen=True):
     """A VM, what the scheduler decided about it, and the input of that decision. `decision`: all
-    actions that were decided on together."""
+    actions that were decided on together. `had_ended`: whether QEMU's log shows the guest dead."""
 
     vm: str
     decisive: TransitionInput
     decided: Action
     decision: Sequence[Action] = ()
+    had_ended: bool = False
 
     @property
     def is_harmed(self) -> bool:
@@ -56,15 +57,10 @@ class Case(Struct, frozen=True):
     @property
     def was_alive(self) -> bool:
         """Whether the guest was running when that was decided. It was not if its node was lost."""
+        if self.had_ended:
+            return False
         places = active_on(self.decisive, self.vm)
         return any(self.decisive.nodes.get(node) not in GONE for node in places)
-
-    @property
-    def was_migrating(self) -> bool:
-        """Whether its memory was being copied, or had been, without its arrival being recorded."""
-        history = self.decisive.cib.history.get(self.vm, ())
-        newest = max(history, key=lambda operation: operation.at or 0.0, default=None)
-        return newest is not None and newest.task == "migrate_to"
 
     def saved_by(self, planned: Sequence[Action]) -> bool:
         """Whether a running guest would survive, or a dead one would be started that was not."""
@@ -87,35 +83,34 @@ def what_ifs(
     if vm is None:
         return
     if case.was_alive:
-        yield from _of_the_living(vm, chain, slowest_s, case.was_migrating)
+        yield from _of_the_living(vm, chain, slowest_s)
         yield from _with_other_settings(case.decisive)
     left = tuple(each for each in case.decisive.cib.constraints if each.vm == case.vm)
     if left:
         names = ", ".join(each.id for each in left)
         yield Counterfactual(
-            f"without the leftover {names}", (constraint_commands.clear(vm.id),), without=left
+            f"without the leftover {names}",
+            (constraint_commands.clear(vm.id),),
+            without=left,
+            caveat="removing a constraint may move the VM",
         )
 
 
 def _of_the_living(
-    vm: VMResource, chain: Sequence[Entry], slowest_s: float | None, migrating: bool
+    vm: VMResource, chain: Sequence[Entry], slowest_s: float | None
 ) -> Iterator[Counterfactual]:
-    blocks = vm.migrate_to_on_fail == vm.migrate_from_on_fail == BLOCK
-    moving = migrating or any(e.vm == vm.id and e.kind.startswith(_MIGRATIONS) for e in chain)
-    if moving and not blocks and (blocking := _blocking(vm)) is not None:
-        what = f"with on-fail={BLOCK} on its migrate_to and migrate_from"
-        yield Counterfactual(what, (blocking,))
-    if moving and not vm.maintenance:
-        yield Counterfactual(
-            "with the VM in maintenance mode", (resource_commands.set_maintenance(vm.id),)
-        )
     if not vm.allow_migrate:
         allowing = resource_commands.set_meta(vm.id, "allow-migrate", "true")
-        yield Counterfactual("with allow-migrate=true", (allowing,))
+        caveat = f"a migration that fails reboots it too, so let `vmferry fix {vm.id}` check first"
+        yield Counterfactual("with allow-migrate=true", (allowing,), caveat=caveat)
     timeout_s = next((each.took_s for each in chain if _timed_out(each, vm.id)), None)
     if timeout_s is not None and slowest_s is not None and slowest_s >= timeout_s:
         what = f"with a timeout longer than {slowest_s:.0f} s for its migrate_to"
-        yield Counterfactual(f"{what} (a successful migration of it took that long)", in_time=True)
+        yield Counterfactual(
+            f"{what} (a successful migration of it took that long)",
+            in_time=True,
+            caveat="a busier guest needs longer, and Pacemaker's next actions wait meanwhile",
+        )
     for each in chain:
         if each.kind == "cleared" and each.vm == vm.id and each.node and _prefers(each):
             what = f"with {each.reason} kept until it had arrived"
@@ -128,13 +123,20 @@ def _with_other_settings(decisive: TransitionInput) -> Iterator[Counterfactual]:
     if decisive.quorum is False and decisive.cib.no_quorum_policy == "stop":
         root = parse(decisive.text, "a recorded input")
         _set_option(root, "no-quorum-policy", "freeze")
-        yield Counterfactual("with no-quorum-policy=freeze", cib=etree.tostring(root))
+        caveat = (
+            "nodes that have quorum still fence this one, and without working fencing a guest "
+            "could run twice"
+        )
+        yield Counterfactual(
+            "with no-quorum-policy=freeze", cib=etree.tostring(root), caveat=caveat
+        )
     if b"<clone" in decisive.text or b"<master" in decisive.text:
         root = parse(decisive.text, "a recorded input")
         changed = [name for name in _clones(root) if _interleave(root, name)]
         if changed:
             what = f"with interleave=true on {all_of(changed)}"
-            yield Counterfactual(what, cib=etree.tostring(root))
+            caveat = "that is right only for a clone that needs nothing from other nodes to start"
+            yield Counterfactual(what, cib=etree.tostring(root), caveat=caveat)
 
 
 def _set_option(root: etree._Element, name: str, value: str) -> None:
@@ -187,13 +189,6 @@ def slowest_copy_s(vm: str, inputs: Sequence[TransitionInput]) -> float | None:
         ),
         default=None,
     )
-
-
-def _blocking(resource: VMResource) -> Command | None:
-    """Set `on-fail=block` on both migration operations; `None` if the VM cannot have its own."""
-    both = (resource.settings.migrate_to, resource.settings.migrate_from)
-    known = [options for options in both if options is not None]
-    return op_commands.block_failed_migrations(resource.id, known) if len(known) == 2 else None
 
 
 STATUS_TIMED_OUT = 2

@@ -30,7 +30,7 @@ from backends.history.why.counterfactuals import (
 from backends.history.why.obstacles import barriers, in_words, remainders
 from backends.history.why.origins import find_barriers, find_origins
 from backends.history.why.reasons import reason_of
-from backends.history.why.text import doubts_about, outage_of, summary, waiting_text
+from backends.history.why.text import doubts_about, find_guest_end, outage_of, summary, waiting_text
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
@@ -109,6 +109,7 @@ async def explain_in(
     doubts += doubts_about(outage) if outage is not None else ()
     if case is None:
         return replace(explanation, doubts=tuple(doubts))
+    case = replace(case, had_ended=find_guest_end(chain) is not None)
     return await _with_decision(record, explanation, case, doubts, explained)
 
 
@@ -153,7 +154,7 @@ async def _with_decision(
                 doubts.append(f"what would have happened {what_if.what}: {error.what}")
                 continue
             if case.saved_by(own):
-                savings.append(Alternative(what_if.what, own))
+                savings.append(Alternative(what_if.what, own, what_if.caveat))
                 older_origins, unknown = await find_origins(
                     record, what_if.without, inputs, [*chain, *explained.entries]
                 )

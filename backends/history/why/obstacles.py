@@ -9,7 +9,7 @@ from lxml import etree
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import ConstraintKind, NodeState, Obstacle
-from backends.model.commands import cib_commands, history_commands, node_commands, resource_commands
+from backends.model.commands import cib_commands, node_commands, resource_commands
 from backends.model.explanation import Remainder
 from backends.model.timeline import Entry
 from backends.pacemaker.cib.locations import members_of
@@ -130,13 +130,13 @@ def _find_remainders(
     yield from _find_stopped_roles(vm, newest, is_down=is_down)
     if newest.stops_all:
         command = str(cib_commands.set_option("stop-all-resources", "false"))
-        yield Remainder("stop-all-resources is still set", command)
+        yield Remainder("stop-all-resources is still set; unsetting it starts all VMs", command)
     if is_down:
         yield from _find_full_nodes(vm, newest)
     if "quorum" in causes and newest.quorum is False:
         yield Remainder("the cluster still has no quorum")
     if "ticket" in causes and _lacks_ticket(vm, newest):
-        yield Remainder(f"{vm} still lacks a ticket", "crm_ticket --info")
+        yield Remainder(f"{vm} still lacks a ticket; never grant one that another site holds")
 
 
 def _find_remaining_constraints(
@@ -162,7 +162,7 @@ def _find_remaining_failures(vm: str, newest: TransitionInput) -> Iterator[Remai
         if node in active_on(newest, vm):
             yield Remainder(text)  # A cleanup would restart it there.
         else:
-            yield Remainder(text, str(history_commands.cleanup(vm, node)))
+            yield Remainder(text, f"vmferry cleanup {vm}")
 
 
 def _find_remaining_standbys(
@@ -173,19 +173,21 @@ def _find_remaining_standbys(
     for node, state in newest.nodes.items():
         if state is NodeState.STANDBY and (node in among_causes or is_down):
             command = str(node_commands.standby(node, on=False))
-            yield Remainder(f"{node} is still in standby", command, "b")
+            price = "ending that may move VMs there, and reboot those that cannot migrate"
+            yield Remainder(f"{node} is still in standby; {price}", command, "b")
 
 
 def _find_stopped_roles(vm: str, newest: TransitionInput, *, is_down: bool) -> Iterator[Remainder]:
     """Yield a target role Stopped of the VM and, if it is down, of each resource that it needs."""
     own = next((each for each in newest.cib.vms if each.id == vm), None)
     if own is not None and (own.target_role or "").casefold() == _STOPPED:
-        command = str(resource_commands.delete_meta(vm, "target-role"))
+        command = f"vmferry start {vm}"
         yield Remainder(f"the target role of {vm} is still {own.target_role}", command)
     if is_down:
         for needed in stopped_needs(vm, newest):
             command = str(resource_commands.delete_meta(needed, "target-role"))
-            yield Remainder(f"{vm} needs {needed}, whose target role is still Stopped", command)
+            text = f"{vm} needs {needed}, whose target role is still Stopped"
+            yield Remainder(f"{text}; find out why before you start it", command)
 
 
 def _find_full_nodes(vm: str, newest: TransitionInput) -> Iterator[Remainder]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from backends.analysis.remedies import fix_for
 from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
-from backends.model.explanation import Explanation, Remainder
+from backends.model.explanation import Alternative, Explanation, Remainder
 from backends.model.keys import own_key
 from backends.model.plan import Action
 from backends.model.text import moment_text, span_text, with_reason
@@ -21,6 +21,7 @@ _WHAT = {
     OutageKind.STOPPED: "was shut down",
     OutageKind.ENDED: "was found not running on {node}",
     OutageKind.LOST: "went down with {node}",
+    OutageKind.NOT_STARTED: "could not be started",
 }
 
 
@@ -33,6 +34,8 @@ def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Ou
     if casualties:
         vms = dict.fromkeys(each.vm for each in casualties)
         return f"{what}. {CASUALTIES} {', '.join(vms)}"
+    if (witness := find_guest_end(chain)) is not None:
+        return _explain_guest_end(what, witness, chain, kept_down)
     if outage is not None:
         if outage.kind is OutageKind.LOST:
             reason = _explain_loss(chain, outage, kept_down)
@@ -47,6 +50,43 @@ def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Ou
         # A plain "because" would blame it for how the migration ended.
         return f"{what}. The migration began because {cause.text}{author(cause)}"
     return f"{what}, because {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
+
+
+def find_guest_end(chain: Sequence[Entry]) -> Entry | None:
+    """Return the first event which shows that the guest had ended without Pacemaker's doing."""
+    event = chain[-1]
+    outage = outage_of(event)
+    if outage is None:
+        return event if event.guest_end else None
+    for each in (*chain[:-1], *event.all()):
+        if each.vm == event.vm and each.guest_end and outage_of(each) in (None, outage):
+            return each
+    return None
+
+
+def _explain_guest_end(what: str, witness: Entry, chain: Sequence[Entry], kept_down: str) -> str:
+    """Give the end of the guest as the cause, and then what Pacemaker made of it."""
+    outage = outage_of(chain[-1])
+    if outage is None:
+        return f"{witness.vm} went down, because {witness.guest_end}. Then {what}"
+    if outage.kind is OutageKind.LOST:
+        reason = _explain_loss(chain, outage, kept_down)
+        text = f"{what}; before that, {witness.guest_end}"
+        return text if reason is None else f"{text}. Then {reason}"
+    text = f"{what}, because {witness.guest_end}"
+    cause = _find_cause(chain, outage)
+    if cause is None:
+        return text
+    told = f"{without_guest_end(cause, text)}{author(cause)}{_describe_earlier_cause(cause, chain)}"
+    return f"{text}. {'Then' if cause.guest_end else 'Also,'} {told}"
+
+
+def without_guest_end(entry: Entry, told: str) -> str:
+    """Return the text of an event, without the end of its guest if that is in `told`."""
+    end = entry.guest_end
+    if end is None or end not in told:
+        return entry.text
+    return entry.text.replace(f"; {end}", "").replace(f"; before that, {end}", "")
 
 
 def _explain_loss(chain: Sequence[Entry], outage: Outage, kept_down: str) -> str | None:
@@ -93,10 +133,18 @@ def further_failures(explanation: Explanation, now: float) -> Iterator[str]:
     """Describe the failures with an error that the summary does not quote, each error once."""
     quoted = explanation.summary
     for each in explanation.failures:
-        message = (each.error and each.error.message) or each.text
-        if message not in quoted and each.text not in quoted:
-            quoted += each.text
-            yield f"{moment_text(each.at, now)} {each.text}"
+        text = without_guest_end(each, quoted)
+        message = (each.error and each.error.message) or text
+        if message not in quoted and text not in quoted:
+            quoted += text
+            yield f"{moment_text(each.at, now)} {text}"
+
+
+def saving_text(saving: Alternative) -> str:
+    """Say what could have been different, what the scheduler would have done, and the price."""
+    then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
+    text = f"{saving.what} ({then})"
+    return f"{text}; {saving.caveat}" if saving.caveat else text
 
 
 def decision_text(decision: Action) -> str:
@@ -117,9 +165,13 @@ def failed_since(explanation: Explanation) -> bool:
     return ended is not None and any(each.at > ended for each in explanation.failures)
 
 
-def fixes(explanation: Explanation) -> tuple[str, ...]:
-    """Return what to do about its errors; for one that came on several nodes, on the first."""
+def fixes(explanation: Explanation, told: str = "") -> tuple[str, ...]:
+    """Return what to do about its errors, unless that is in `told`; for one that came on several
+    nodes, on the first."""
     by_message = {error.message: fix_for(error) for error in reversed(explanation.errors)}
+    for error in explanation.errors:
+        if (fix := fix_for(error)) and fix in told:
+            by_message[error.message] = None
     return tuple(dict.fromkeys(filter(None, reversed(by_message.values()))))
 
 
@@ -174,6 +226,8 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     now = time.time() if now is None else now
     what = _WHAT[outage.kind].format(node=outage.node or "its node")
     began = moment_text(outage.began, now)
+    if outage.ended is None and outage.kind is OutageKind.NOT_STARTED:
+        return f"{outage.vm} {what} at {began}"
     if outage.ended is None:
         return f"{outage.vm} {what} at {began}, and has not come back"
     ended = moment_text(outage.ended, now)

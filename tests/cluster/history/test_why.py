@@ -1,5 +1,4 @@
-"""Explanations on a real cluster: the cause, who caused it, and an alternative that is carried
-out."""
+"""Explanations on a real cluster: the cause, and who caused it."""
 
 from __future__ import annotations
 
@@ -17,8 +16,6 @@ from lab.lab import Lab
 from lab.pace import held
 from lab.system import wait
 from support.live.login import login_to
-
-BLOCK = "with on-fail=block on its migrate_to and migrate_from"
 
 
 def archive(lab: Lab) -> NodeHistory:
@@ -44,7 +41,7 @@ def copying(lab: Lab, vm: str, source: str) -> bool:
     return "Data processed" in job
 
 
-async def test_a_copy_that_was_broken_off_and_what_would_have_saved_the_guest(
+async def test_a_copy_that_was_broken_off_is_explained_and_spares_a_blocked_guest(
     settled_lab: Lab,
 ) -> None:
     lab, vm, since = settled_lab, "web1", time.time()
@@ -57,8 +54,7 @@ async def test_a_copy_that_was_broken_off_and_what_would_have_saved_the_guest(
     assert found.event is not None and (found.event.node, found.event.target) == ("alpha", "bravo")
     assert found.decision is not None and found.decision.kind is ActionKind.RECOVER
     assert found.doubts == ()
-    saved = {saving.what: saving.planned for saving in found.savings}
-    assert saved[BLOCK] == ()
+    assert not [each for each in found.savings if "on-fail" in each.what]
 
     await asyncio.to_thread(lab.reset)
     guest = lab.guest(vm)

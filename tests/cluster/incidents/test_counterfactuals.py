@@ -25,9 +25,6 @@ def meta(scene: Scene, vm: str, name: str, value: str) -> None:
 
 def before(scene: Scene, vm: str, what: str) -> None:
     """What is set before anything happens."""
-    if "on-fail=block" in what:
-        change = f'<op id="{vm}-migrate_to" on-fail="block"/>'
-        scene.lab.cluster.ask("cibadmin", "--modify", "--xml-text", change)
     if "allow-migrate" in what:
         meta(scene, vm, "allow-migrate", "true")
     if longer := re.search(r"timeout longer than (\d+) s", what):
@@ -36,19 +33,12 @@ def before(scene: Scene, vm: str, what: str) -> None:
     scene.rest()
 
 
-def meanwhile(scene: Scene, vm: str, what: str) -> None:
-    """What is set while the copy goes on: a VM in maintenance would not have been moved at all."""
-    if "maintenance" in what:
-        meta(scene, vm, "maintenance", "true")
-
-
 @contextmanager
 def copy_of_web2(scene: Scene, what: str) -> Iterator[None]:
     before(scene, "web2", what)
     with slowed(scene.lab, "web2"):
         scene.move("web2", "bravo", by="charlie")
         scene.copying("web2", "alpha")
-        meanwhile(scene, "web2", what)
         yield
 
 
@@ -96,16 +86,15 @@ def home_lost(scene: Scene, what: str) -> None:
 
 def evacuated(scene: Scene, what: str) -> None:
     before(scene, "db1", what)
-    meanwhile(scene, "db1", what)
     scene.lab.run("alpha", "crm_standby", "--node", "bravo", "--update", "on")
 
 
 @pytest.mark.parametrize(
     ("strike", "vm", "offered"),
     [
-        (broken_off, "web2", 2),
-        (timed_out, "web2", 3),
-        (cleared, "web2", 2),
+        (broken_off, "web2", 0),
+        (timed_out, "web2", 1),
+        (cleared, "web2", 1),
         (home_lost, "app1", 1),
         (evacuated, "db1", 1),
     ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 import time
 from collections.abc import Callable
@@ -46,7 +47,7 @@ def test_since_as_json_has_everything_in_order(
     assert FENCE_PASSWORD not in ended.out
 
 
-def test_why_names_the_cause_who_it_was_and_what_would_have_saved_the_guest(
+def test_why_names_the_cause_once_and_who_it_was(
     vmferry: Callable[..., Ended], night: ClusterHistory
 ) -> None:
     ended = vmferry("why", "web1", "--at", "-4h", "--json", past=night)
@@ -54,9 +55,23 @@ def test_why_names_the_cause_who_it_was_and_what_would_have_saved_the_guest(
     document = json.loads(ended.out)
     assert (document["cause"], document["who"]) == ("prefer", "bob with crm_resource on alpha")
     assert document["event"]["kind"] == "migrate_to-timed-out"
-    assert "on-fail=block" in document["would_have_saved_it"][0]["what"]
+    assert document["would_have_saved_it"] == []
     said = vmferry("why", "web1", "--at", "-4h", past=night).out
-    assert "it would not have happened with on-fail=block" in said
+    assert said.count(document["event"]["reason"]) == 1
+
+
+def test_why_fits_a_small_terminal_unless_verbose(vmferry) -> None:
+    def ask(*more: str) -> list[str]:
+        backend = SimulatedBackend(4, 9, 1, 100, "night")
+        return vmferry("why", "web1", *more, on=backend).out.splitlines()
+
+    def rows(lines: list[str]) -> int:
+        return sum(math.ceil(len(line) / 80) or 1 for line in lines)
+
+    brief, whole = ask(), ask("--verbose")
+    assert rows(brief) < 24 < rows(whole)
+    assert brief[-1] == "… more with --verbose"
+    assert "cli-ban-web1-on-alpha bans it from this node" in "".join(whole)
 
 
 def test_why_of_a_stranger_is_refused(vmferry: Callable[..., Ended], night: ClusterHistory) -> None:
@@ -76,7 +91,6 @@ def test_why_of_now_begins_with_what_still_stands_in_the_way_and_then_the_outage
     assert outage.startswith("web1 went down with bravo and stayed down for 4 min")
     assert "banned from" in outage and "(by carl" in outage
     assert "\nweb1 runs on bravo\n  bravo has the highest score for it (100)\n" in ended.out
-    assert "alpha: cli-ban-web1-on-alpha bans it from this node" in ended.out
     assert "also: web1 was rebooted and was down for" in ended.out
 
 

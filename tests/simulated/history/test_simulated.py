@@ -62,8 +62,7 @@ async def test_why_of_the_night_and_what_would_have_saved_the_guest(
         found = await explain(record, "web1", inputs, near=reboot.began)
     assert [entry.kind for entry in found.chain] == ["prefer", "migrate_to-timed-out"]
     assert found.decision is not None and found.decision.kind is ActionKind.RECOVER
-    assert [saving.planned for saving in found.savings] == [(), ()]
-    assert "on-fail=block" in found.savings[0].what
+    assert found.savings == ()
 
 
 async def test_why_a_vm_was_down_tells_the_outage_the_bans_and_what_removes_them(

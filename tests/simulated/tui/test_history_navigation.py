@@ -201,17 +201,14 @@ async def ask_why(operator: Operator, wanted: str) -> None:
     await operator.until_sees("What happened")
 
 
-async def test_why_tells_who_began_it_and_what_would_have_saved_the_guest(
+async def test_why_tells_who_began_it_and_what_is_not_known(
     operator: Operator,
 ) -> None:
     await operator.press("4")
     await operator.until_sees("bravo was lost")
     await ask_why(operator, "timed out")
     assert "(by bob with crm_resource on alpha)" in read(operator)
-    assert (
-        "with on-fail=block on its migrate_to and migrate_from: Pacemaker would have left it"
-        in read(operator)
-    )
+    assert "whether a longer timeout would have helped" in read(operator)
 
 
 async def test_why_is_about_the_very_entry_under_the_cursor(operator: Operator) -> None:

@@ -417,7 +417,9 @@ class OperationErrorSchema(Strict):
 class OutageSchema(Strict):
     vm: str
     node: str | None
-    kind: Literal["rebooted", "shut down", "ended by itself", "lost with its node"]
+    kind: Literal[
+        "rebooted", "shut down", "ended by itself", "lost with its node", "failed to start"
+    ]
     began: float
     began_by: float | None
     ended: float | None
@@ -475,6 +477,7 @@ class NowSchema(Strict):
 class SavingSchema(Strict):
     what: str
     planned: list[ActionSchema]
+    caveat: str | None
 
 
 class RemainderSchema(Strict):

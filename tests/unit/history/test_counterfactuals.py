@@ -68,5 +68,9 @@ def test_a_guest_that_has_left_and_not_arrived_is_alive() -> None:
     )
     asked = [each.what for each in what_ifs(case, [cleared], None)]
     assert "with cli-prefer-web kept until it had arrived" in asked
-    assert "with the VM in maintenance mode" in asked, "Pacemaker would have left the copy alone"
     assert case.saved_by([MIGRATE])
+
+
+def test_no_setting_is_offered_for_a_guest_that_had_ended() -> None:
+    case = Case("web", taken(cib(1031, FAILED), 1031), RECOVER, had_ended=True)
+    assert list(what_ifs(case, [REDACTED], 41.0)) == []

@@ -6,6 +6,8 @@ import pytest
 
 from backends.history.inputs.guest_ends import GuestEnd, parse
 from backends.history.timeline.builder import ungrouped_timeline
+from backends.history.why.chain import chain_of
+from backends.history.why.text import summary
 from backends.model.timeline import OutageKind, outages
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
@@ -72,7 +74,8 @@ def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason:
         "\n/x/web.log:1970-01-01 00:00:19.000+0000: shutting down, reason=shutdown"
         "\n/x/web.log:1970-01-01 00:00:30.000+0000: shutting down, reason=crashed"
     )
-    ends = [GuestEnd("alpha", 7.5, reason), GuestEnd("alpha", 30, "crashed")]
+    signal = f"15 from pid 5 ({sender})" if reason == "killed" else ""
+    ends = [GuestEnd("alpha", 7.5, reason, signal), GuestEnd("alpha", 30, "crashed")]
     assert parse("alpha", logged.encode()) == {"web": ends}
 
 
@@ -95,3 +98,51 @@ def test_a_guest_did_not_end_because_of_what_was_changed_last() -> None:
     cibs = {800: cib(800, runs, constraints=moved), 900: cib(900, runs), 1001: cib(1001, lost)}
     told = build_timeline([taken(each, at) for at, each in cibs.items()])
     assert [each.kind for each in told] == ["cleared", "monitor-failed"]
+
+
+def test_a_signal_counts_if_libvirt_logged_nothing_after_it() -> None:
+    logged = b"/x/web.log:1970-01-01T00:00:07.500Z kvm: terminating on signal 15 from pid 1"
+    (end,) = parse("alpha", logged)["web"]
+    assert "signal 15 from pid 1" in end.text
+
+
+def summarize(histories, *ends: GuestEnd) -> str:
+    inputs = [taken(cib(at, {("web", "alpha"): done}), at) for at, done in histories.items()]
+    events = ungrouped_timeline(inputs, ends={"web": ends})
+    return summary(chain_of(events.grouped(events.causes()), "web"))
+
+
+@pytest.mark.parametrize("is_restarted", [True, False])
+@pytest.mark.parametrize("task", ["migrate_to", "monitor", "stop"])
+@pytest.mark.parametrize("reason", ["killed", "crashed", "shutdown", "destroyed"])
+def test_the_end_of_a_guest_comes_before_the_failure_that_it_caused(reason, task, is_restarted):
+    started, failed = operation("start", 900), operation(task, 1000, 1, rc=1, call=12)
+    histories = {950: [started], 1002: [started, failed]}
+    if is_restarted:
+        histories[1100] = [failed, operation("start", 1010, 2, call=14)]
+    end = GuestEnd("alpha", 995, reason)
+    said = summarize(histories, end)
+    assert said.count(end.text) == 1 and said.index(end.text) < said.index("failed")
+
+
+@pytest.mark.parametrize("ended", [890, 1002.6])
+@pytest.mark.parametrize("reason", ["shutdown", "destroyed"])
+def test_a_stop_by_pacemaker_is_not_taken_for_the_cause(reason, ended) -> None:
+    started, failed = operation("start", 900), operation("migrate_to", 1000, 1, rc=1, call=12)
+    again = operation("start", 1010, 2, call=14)
+    histories = {950: [started], 1002: [started, failed], 1100: [failed, again]}
+    assert "because the migration" in summarize(histories, GuestEnd("alpha", ended, reason))
+
+
+@pytest.mark.parametrize("task", ["start", "monitor"])
+def test_a_vm_that_never_ran_was_not_shut_down(task) -> None:
+    failed, stopped = operation(task, 1000, 1, rc=5), operation("stop", 1003, call=14)
+    said = summarize({950: [], 1002: [failed], 1100: [failed, stopped]})
+    assert said.startswith("web could not be started")
+
+
+def test_the_stop_after_a_failed_restart_does_not_blame_the_guest() -> None:
+    started, failed = operation("start", 900), operation("start", 1010, 1, rc=1, call=14)
+    stopped = operation("stop", 1013, call=15)
+    histories = {950: [started], 1000: [started], 1012: [failed], 1100: [failed, stopped]}
+    assert "by itself" not in summarize(histories, GuestEnd("alpha", 1005, "shutdown"))

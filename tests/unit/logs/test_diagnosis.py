@@ -101,4 +101,4 @@ def test_the_banner_of_sshd_is_neither_quoted_nor_matched(in_one_line):
     unrelated = line("No space left", "bravo", Source.LIBVIRT, ())
     error = diagnose(MIGRATION, [*output, other, unrelated], [])
     assert error.message == f"Cannot recv data: {denied}"
-    assert "PermitRootLogin" in fix_for(error)
+    assert "the user of the migration URI" in fix_for(error)

@@ -96,13 +96,9 @@ def print_missing_records(record: ClusterHistory, began: float) -> None:
         say(f"! {each.text}", Tone.WARNING)
 
 
-def print_event(entry: Entry, depth: int) -> None:
+def _print_entry(entry: Entry, depth: int = 0, *, whole: bool = False) -> None:
     moment = moment_text(entry.at, time.time())
     say(f"{'  ' * depth}{moment}  {entry.text}{author(entry)}", TONE[entry.severity])
-
-
-def _print_entry(entry: Entry, depth: int = 0, *, whole: bool = False) -> None:
-    print_event(entry, depth)
     effects = entry.effects if whole else most_severe(entry.effects, _EFFECTS)
     for effect in effects:
         _print_entry(effect, depth + 1, whole=whole)

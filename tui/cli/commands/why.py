@@ -4,58 +4,54 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 import click
 
 from backends.analysis import placement
-from backends.analysis.health.advice import list_causes, omit_told_reasons, omit_told_remainders
+from backends.analysis.health.advice import list_causes, omit_told_remainders
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.problems import HealthInputs, Problem
-from backends.analysis.placement import in_words
+from backends.analysis.health.problems import Health, HealthInputs, Problem
 from backends.analysis.power.state import is_pacemaker_silent, observe_power
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
 from backends.guest import name_at
-from backends.history.gaps import is_out_of_reach, no_events_text
+from backends.history.gaps import is_out_of_reach, missing_records, no_events_text
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
 from backends.history.why.explain import explain, recorded_name
 from backends.history.why.latest import explain_latest
 from backends.history.why.placement import explain_placement
-from backends.history.why.text import (
-    decision_text,
-    doubt_text,
-    failed_since,
-    fixes,
-    further_failures,
-    outage_text,
-    remainder_text,
-)
+from backends.history.why.repeats import brief_placement, omit_offered
+from backends.history.why.text import fixes
 from backends.journal.store import Journal
 from backends.model.errors import VmferryError
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.findings import Report
 from backends.model.names import resolve, vm_names
-from backends.model.text import moment_text, with_reason
-from backends.model.timeline import Entry
+from backends.model.replace import replace
+from backends.model.text import with_reason
 from backends.operations.supervising.rescue.own_abort import with_own_abort
-from tui.cli.commands.since import TONE, print_event, print_missing_records
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
+from tui.cli.formats.why import history_parts, placement_parts, quote_once, summary_parts
 from tui.cli.options import TimedCommand
-from tui.cli.output import Tone, emit, say
-from tui.cli.present import require_pacemaker, tell
+from tui.cli.output import Tone, emit
+from tui.cli.present import problem_lines, require_pacemaker
+from tui.cli.screenful import Part, Rank, Screenful, line
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 from tui.session.facts import LOOKS_BACK_S, collect_facts, with_moves
 
 _DOCTOR_WITHIN_S = 10.0
+_ROWS_OF_HISTORY = 8
+"""Lesser problems leave this much of the screen to what has happened."""
+_ROWS_OF_ERROR = 2
 
 
 @click.command(
@@ -68,7 +64,7 @@ _DOCTOR_WITHIN_S = 10.0
 )
 @click.argument("subject", metavar="VM|NODE", shell_complete=names_of("vms", "nodes"))
 @click.option("--at", metavar="TIME", help="When it happened, such as 02:13 or -3h.")
-@click.option("--verbose", is_flag=True, help="Also show all scores, and where the records begin.")
+@click.option("--verbose", is_flag=True, help="Show all events and scores, not just one screen.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
 @takes_hosts
 def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: bool) -> int:
@@ -79,10 +75,12 @@ def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: 
     is changed.
     """
     now = time.time()
+    screen = Screenful(verbose=verbose)
     if at is None:
         backend = session.connect(session.prepare())
         backend.accepts_shutdown = True
-        run(_of_now(backend, subject, now - LOOKS_BACK_S, as_json=as_json, verbose=verbose))
+        run(_of_now(backend, subject, now - LOOKS_BACK_S, screen, as_json=as_json))
+        screen.finish()
         require_pacemaker(backend.cluster)
         return ExitCode.DONE
     then = parse_time(at, now)
@@ -92,17 +90,19 @@ def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: 
     if as_json:
         emit(why_document(explanation, record, began))
     else:
-        _tell_summary(explanation)
-        print_missing_records(record, began)
-        _tell_causes(explanation)
+        parts = [*summary_parts(explanation, "", now), *_missing_parts(record, began)]
+        parts += history_parts(explanation, now, verbose=verbose)
         if explanation.event is None:
-            say(no_events_text(record, began, explanation.subject, min(now, then + AFTER_S)))
+            text = no_events_text(record, began, explanation.subject, min(now, then + AFTER_S))
+            parts.append(line(Rank.CAUSE, text))
+        _show(screen, parts, explanation)
+        screen.finish()
     is_unknown = explanation.event is None and is_out_of_reach(record)
     return ExitCode.NOT_REACHABLE if is_unknown else ExitCode.DONE
 
 
 async def _of_now(
-    backend: Backend, subject: str, began: float, *, as_json: bool, verbose: bool
+    backend: Backend, subject: str, began: float, screen: Screenful, *, as_json: bool
 ) -> None:
     """Explain the current state, and what happened since `began` if that was recorded. What is
     wrong now comes first, then an outage or a failure that is over."""
@@ -112,6 +112,7 @@ async def _of_now(
         cluster, known = await collect_facts(backend, backend.cluster)
         if cluster.shutdown and is_pacemaker_silent(cluster):
             record = None  # Its nodes are found through Pacemaker.
+            screen.rows_left -= _ROWS_OF_ERROR
         health = judge_health(cluster, known)
         # The news of an error does not wait for the doctor, nor does a script.
         asks_doctor = not (as_json or health.errors or cluster.stale)
@@ -120,8 +121,7 @@ async def _of_now(
             health = judge_health(cluster, known)
         causes = list_causes(health, reasons.subject)
         if causes and not as_json:  # at once: the history may take a while
-            tell(health, causes, cluster.taken_at)
-            say("")
+            _show_problems(screen, health, causes, cluster.taken_at)
         explanation = Explanation(reasons.subject)
         if record is not None:
             await record.ready()
@@ -134,17 +134,27 @@ async def _of_now(
             emit(why_document(explanation, record, began, reasons, problems))
             return
         explanation = omit_told_remainders(explanation, causes)
-        _tell_state(omit_told_reasons(reasons, causes), explanation, verbose=verbose)
+        parts = _state_parts(screen, reasons, explanation, causes)
         if record is not None:
-            began = min(began, explanation.since or began)
-            oldest = record.files[0].at if record.files and not verbose else began
-            print_missing_records(record, max(began, oldest))
-            _tell_causes(explanation)
-            _tell_if_uneventful(record, explanation)
+            parts += _record_parts(record, explanation, began, verbose=screen.verbose)
+        if asks_doctor and known.report is None and not fixes(explanation):
+            text = "! not known what the doctor finds; run `vmferry doctor`"
+            parts.append(line(Rank.DOUBT, text, Tone.WARNING))
+        _show(screen, parts, explanation)
         if fixes(explanation):
-            await _tell_findings(backend, explanation, known.report, causes)
-        elif asks_doctor and known.report is None:
-            say("! not known what the doctor finds; run `vmferry doctor`", Tone.WARNING)
+            findings = await _finding_parts(backend, explanation, known.report, causes)
+            _show(screen, findings, explanation)
+
+
+def _show(screen: Screenful, parts: Sequence[Part], explanation: Explanation) -> None:
+    screen.show(parts if screen.verbose else quote_once(parts, screen.printed, explanation))
+
+
+def _show_problems(screen: Screenful, health: Health, causes: Sequence[Problem], at: float) -> None:
+    (headline, *advice), *others = ([*problem_lines(health, cause, at)] for cause in causes)
+    screen.show([Part(Rank.CAUSE, [headline]), Part(Rank.ADVICE, advice)])
+    screen.show((Part(Rank.ADVICE, lines) for lines in others), _ROWS_OF_HISTORY)
+    screen.show([line(Rank.DETAIL, "")])
 
 
 async def _ask_doctor(backend: Backend, known: HealthInputs) -> HealthInputs:
@@ -154,25 +164,41 @@ async def _ask_doctor(backend: Backend, known: HealthInputs) -> HealthInputs:
     return known
 
 
-def _tell_state(now: PlacementReasons, explanation: Explanation, *, verbose: bool) -> None:
-    outage = explanation.outage
-    if explanation.failures or (outage is not None and outage.vm == now.subject):
-        _tell_summary(explanation)
-        _tell_now(now, verbose=verbose)
-    else:
-        _tell_now(now, verbose=verbose)
-        _tell_summary(explanation)
+def _state_parts(
+    screen: Screenful, now: PlacementReasons, past: Explanation, causes: Sequence[Problem]
+) -> list[Part]:
+    if not screen.verbose:
+        now = brief_placement(now, causes)
+    if now.text in screen.printed.splitlines() and (now.reasons or now.places):
+        now = replace(now, text="placement:")
+    state = placement_parts(now, verbose=screen.verbose)
+    summary = summary_parts(omit_offered(past, causes), screen.printed, time.time())
+    if past.failures or (past.outage is not None and past.outage.vm == now.subject):
+        return [*summary, *state]
+    return [*state, *summary]
 
 
-def _tell_if_uneventful(record: ClusterHistory, explanation: Explanation) -> None:
-    """Say how far back nothing was found, and how to look further."""
+def _missing_parts(record: ClusterHistory, began: float) -> Iterator[Part]:
+    for each in missing_records(record, began):
+        yield line(Rank.DOUBT, f"! {each.text}", Tone.WARNING)
+
+
+def _record_parts(
+    record: ClusterHistory, explanation: Explanation, began: float, *, verbose: bool
+) -> Iterator[Part]:
+    """List the events, or say how far back nothing was found, and how to look further."""
+    began = min(began, explanation.since or began)
+    if record.files and not verbose:
+        began = max(began, record.files[0].at)
+    yield from _missing_parts(record, began)
+    yield from history_parts(explanation, time.time(), verbose=verbose)
     if explanation.event is not None or explanation.since is None or not record.files:
         return
     oldest = record.files[0].at
     text = no_events_text(record, max(explanation.since, oldest), explanation.subject)
     if oldest < explanation.since:
         text += "; use --at TIME for earlier events"
-    say(text, Tone.QUIET)
+    yield line(Rank.REASON, text, Tone.QUIET)
 
 
 async def _placement(backend: Backend, subject: str) -> PlacementReasons:
@@ -188,13 +214,14 @@ async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     return placement.of_node(cluster, nodes[name], observe_power(cluster))
 
 
-async def _tell_findings(
+async def _finding_parts(
     backend: Backend, explanation: Explanation, report: Report | None, told: Sequence[Problem]
-) -> None:
+) -> list[Part]:
     """What the doctor says about the errors. It takes a while, so it comes last."""
     from backends.doctor.examine import examine
     from backends.doctor.text import fix_lines
 
+    parts = []
     with suppress(VmferryError):
         report = report or await examine(backend)
         related = (
@@ -204,19 +231,10 @@ async def _tell_findings(
             if any(finding.seen in cause.text for cause in told):
                 continue
             where = f" on {finding.node}" if finding.node else ""
-            say(with_reason(f"the doctor finds{where}", finding.seen), Tone.BAD)
-            for line in fix_lines(report, [finding]):
-                say(f"  {line.bullet}{line}", Tone.QUIET)
-
-
-def _tell_now(now: PlacementReasons, *, verbose: bool) -> None:
-    say(now.text, Tone.STRONG)
-    for reason in now.reasons:
-        say(f"  {reason}")
-    for place in now.places:
-        if verbose or place.reasons:
-            score = f" ({in_words(place.score)})" if verbose else ""
-            say(with_reason(f"  {place.node}{score}", "; ".join(place.reasons)), Tone.QUIET)
+            seen = with_reason(f"the doctor finds{where}", finding.seen)
+            fix = [(f"  {each.bullet}{each}", Tone.QUIET) for each in fix_lines(report, [finding])]
+            parts.append(Part(Rank.ADVICE, [(seen, Tone.BAD), *fix]))
+    return parts
 
 
 async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanation:
@@ -225,42 +243,3 @@ async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanati
         inputs = await record.span(began)
         name = await recorded_name(record, subject, inputs) if inputs else subject
         return await explain(record, name, inputs, until=ended, near=at, journal=Journal.default())
-
-
-def _tell_summary(explanation: Explanation) -> None:
-    if explanation.event is None:
-        return
-    failures = [(text, Tone.BAD) for text in further_failures(explanation, time.time())]
-    summary = (explanation.summary, TONE[explanation.event.severity])
-    for text, tone in (*failures, summary) if failed_since(explanation) else (summary, *failures):
-        say(text, tone)
-    for fix in fixes(explanation):
-        say(f"fix: {fix}")
-    for each in explanation.remainders:
-        say(f"still in the way: {remainder_text(each)}", Tone.WARNING)
-
-
-def _tell_causes(explanation: Explanation) -> None:
-    if (event := explanation.event) is None:
-        return
-    depth = 1
-    for number, entry in enumerate(explanation.chain):
-        depth += number > 0 and entry in explanation.chain[number - 1].effects
-        print_event(entry, depth)
-    _tell_effects(event, depth + 1)
-    if explanation.decision is not None and explanation.decided_at is not None:
-        decided = moment_text(explanation.decided_at, time.time())
-        say(f"at {decided} {decision_text(explanation.decision)}", Tone.STRONG)
-    for saving in explanation.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
-        say(f"it would not have happened {saving.what} ({then})", Tone.GOOD)
-    for outage in explanation.others:
-        say(f"also: {outage_text(outage)}", Tone.QUIET)
-    for doubt in explanation.doubts:
-        say(f"! {doubt_text(doubt)}", Tone.WARNING)
-
-
-def _tell_effects(event: Entry, depth: int) -> None:
-    for effect in event.effects:
-        print_event(effect, depth)
-        _tell_effects(effect, depth + 1)

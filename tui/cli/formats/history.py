@@ -128,7 +128,11 @@ def why_document(
         "decided_at": why.decided_at,
         "decision": action_document(why.decision) if why.decision else None,
         "would_have_saved_it": [
-            {"what": each.what, "planned": [action_document(action) for action in each.planned]}
+            {
+                "what": each.what,
+                "planned": [action_document(action) for action in each.planned],
+                "caveat": each.caveat,
+            }
             for each in why.savings
         ],
         "not_known": list(why.doubts),

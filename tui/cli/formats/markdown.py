@@ -12,7 +12,7 @@ from backends.analysis.health.causes import Errors, failure_text
 from backends.analysis.health.problems import Health
 from backends.analysis.health.text import details, headline
 from backends.doctor.text import FixLine, by_what_was_seen, fix_lines, group_findings, total
-from backends.history.why.text import fixes, remainder_text
+from backends.history.why.text import fixes, remainder_text, saving_text
 from backends.model.cluster import VM, Cluster
 from backends.model.explanation import Explanation
 from backends.model.findings import Report
@@ -161,8 +161,7 @@ def _why(why: Explanation) -> Iterator[str]:
     for each in why.remainders:
         yield f"- Still in the way: {plain(remainder_text(each))}"
     for saving in why.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have left it alone"
-        yield f"- It would not have happened {plain(f'{saving.what} ({then})')}"
+        yield f"- It would not have happened {plain(saving_text(saving))}"
     for doubt in why.doubts:
         yield f"- Not known: {plain(doubt)}"
 
