@@ -152,7 +152,7 @@ def test_modular_daemons_have_their_host_uuid_in_the_file_of_the_one_that_runs_g
     equal = answers("x", processes="1 virtqemud /usr/sbin/virtqemud\n")
     finding = next(each for each in judge(pair(equal, equal)) if each.check == "host UUID")
     assert finding.fixes[0].file == "/etc/libvirt/virtqemud.conf"
-    assert "systemctl restart virtqemud" in lines(finding)
+    assert lines(finding)[-1].startswith("systemctl restart virtqemud ")
 
 
 def test_clocks_that_differ_are_a_warning() -> None:

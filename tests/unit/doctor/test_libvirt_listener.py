@@ -55,7 +55,11 @@ def test_one_that_listens_is_well() -> None:
             "/etc/default/libvirtd",
         ),
         ({"libvirt_settings": ""}, "listen_tcp is off", "/etc/libvirt/libvirtd.conf"),
-        ({"processes": "1 init init\n"}, "libvirtd is not running", "systemctl restart libvirtd"),
+        (
+            {"processes": "1 init init\n"},
+            "libvirtd is not running",
+            "systemctl restart libvirtd    # not during a migration; guests keep running",
+        ),
         (
             {
                 "processes": "12 libvirtd /usr/sbin/libvirtd --timeout 120\n",
@@ -172,14 +176,14 @@ def test_where_pacemaker_runs_libvirt_it_must_not_notice() -> None:
     told = told[told.index('auth_tcp = "none"') + 1 :]
     assert told[0] == f"{of_it} --set-parameter maintenance --parameter-value true"
     assert told[-1] == f"{of_it} --delete-parameter maintenance"
-    assert restart_of(context, "alpha").lines[1] == "systemctl restart libvirtd"
+    assert restart_of(context, "alpha").lines[1].startswith("systemctl restart libvirtd ")
 
 
 def test_the_daemon_that_runs_the_guests_is_restarted_under_its_own_name() -> None:
     modular = answers(processes="12 virtqemud /usr/sbin/virtqemud\n", libvirt_options="")
     context = make({"alpha": answers(), "bravo": modular})
-    assert restart_of(context, "alpha").lines == ("systemctl restart libvirtd",)
-    assert restart_of(context, "bravo").lines == ("systemctl restart virtqemud",)
+    assert restart_of(context, "alpha").lines[0].startswith("systemctl restart libvirtd ")
+    assert restart_of(context, "bravo").lines[0].startswith("systemctl restart virtqemud ")
 
 
 def test_listening_to_loopback_alone_is_not_listening() -> None:

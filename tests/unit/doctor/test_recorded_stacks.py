@@ -66,4 +66,4 @@ def test_the_plan_of_a_reboot_names_the_link():
 @pytest.mark.parametrize(("node", "seen"), [("alpha", "not listening"), ("charlie", "lockspace")])
 def test_no_guest_starts_until_libvirt_is_restarted_after_virtlockd(node, seen):
     [fault] = report_of("virtlockd", "dead-and-restarted").start_failures("web2", "bravo", node)
-    assert seen in fault.seen and lines(fault)[-1] == "systemctl restart libvirtd"
+    assert seen in fault.seen and lines(fault)[-1].startswith("systemctl restart libvirtd ")

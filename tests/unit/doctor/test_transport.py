@@ -107,11 +107,13 @@ def test_all_reach_all() -> None:
         (
             "tls",
             "error: Cannot read CA certificate '/etc/pki/CA/cacert.pem': No such file\n",
-            "certificates",
+            None,
         ),
     ],
 )
-def test_what_fails_is_told_with_its_reason_and_fix(transport: str, stderr: str, fix: str) -> None:
+def test_what_fails_is_told_with_its_reason_and_fix(
+    transport: str, stderr: str, fix: str | None
+) -> None:
     own = resource(parameters={"migration_transport": transport})
     names = {n: f"transport qemu+{transport}://{n}/system" for n in ("alpha", "bravo")}
     context = make(
@@ -126,7 +128,9 @@ def test_what_fails_is_told_with_its_reason_and_fix(transport: str, stderr: str,
         ("alpha", transport, ("web1",))
     ]
     assert "failed to connect" not in wrong[0].seen
-    assert any(fix in line for line in lines(wrong[0])), lines(wrong[0])
+    advice = "\n".join(lines(wrong[0]))
+    assert fix in advice if fix else not advice
+    assert "--reload" not in advice
 
 
 def test_a_libvirt_that_is_down_is_no_fault_of_the_transport() -> None:
@@ -341,14 +345,15 @@ def test_a_setting_that_admits_the_user_is_not_blamed(user, setting):
 @pytest.mark.parametrize(
     ("said", "fix"),
     [
-        (BANNER + "Connection closed by 10.0.0.2 port 22", "virsh -c"),
+        (BANNER + "Connection closed by 10.0.0.2 port 22", None),
         ("ssh: connect to host bravo port 22: No route to host", "--add-port=22/tcp"),
         ("ssh: connect to host bravo port 22: Connection refused", "let sshd listen"),
         (BANNER + "virt-ssh-helper: cannot connect: Permission denied", "usermod -aG libvirt mig"),
     ],
 )
 def test_the_advice_follows_the_last_line_of_ssh(said, fix):
-    assert fix in judge_ssh(said, user="mig")[1]
+    advice = judge_ssh(said, user="mig")[1]
+    assert fix in advice if fix else not advice
 
 
 def test_ssh_itself_is_quoted_where_libvirt_has_dropped_its_message():

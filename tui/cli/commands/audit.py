@@ -66,7 +66,8 @@ def _show_fencings(fenced: Fencings, now: float) -> None:
     proven = [f"{node} ({moment_text(at, now)})" for node, at in fenced.items() if at is not None]
     words = [f"fencing has worked for {all_of(proven)}"] if proven else []
     if unproven := [node for node, at in fenced.items() if at is None]:
-        words.append(f"no fencing of {any_of(unproven)} is on record: try `vmferry fence-test`")
+        test = "`vmferry fence-test` tries it, by cutting the power to an empty node"
+        words.append(f"no fencing of {any_of(unproven)} is on record: {test}")
     say("; ".join(words), Tone.QUIET)
 
 

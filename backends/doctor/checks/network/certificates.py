@@ -297,7 +297,7 @@ def _reload(context: CheckContext, node: str) -> Fix:
     """Make libvirt's server read its files again. Clients and QEMU do so at each migration."""
     daemon = daemon_of(context, node).name
     update = f"virt-admin -c {daemon}:///system server-update-tls {daemon}"
-    return Fix((f"{update}    # or restart the daemon",))
+    return Fix((update,))
 
 
 CHECK = Check(

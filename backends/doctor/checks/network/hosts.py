@@ -126,9 +126,11 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
             ),
             "libvirt refuses every migration to a host whose name is localhost",
             node,
-            fixes=(Fix((f'migration_host = "{node}"',), "/etc/libvirt/qemu.conf"),)
-            if node in migration_hosts(context)
-            else (Fix((f"hostnamectl set-hostname {node}",)),),
+            # A new host name could rename the node for Pacemaker and DRBD.
+            fixes=(
+                Fix((f'migration_host = "{node}"',), "/etc/libvirt/qemu.conf"),
+                restart_of(context, node),
+            ),
             impact=MIGRATION_FAILS,
             paths=(MigrationPath(target=node),),
         )
@@ -182,7 +184,7 @@ def _judge_name(
         node,
         fixes=(
             Fix((f"{_address(context, name)} {name}",), "/etc/hosts"),
-            Fix((f"getent ahosts {name}",)),
+            Fix((f"# and remove {name} from the line of {loops[0]} there",)),
         ),
         concerns=concerns,
         impact=impact,
@@ -309,7 +311,8 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
                 "or too late",
                 node,
                 fixes=(
-                    Fix(("chronyc makestep",)),
+                    Fix(("timedatectl    # on each node; go on only where NTP is inactive",)),
+                    Fix(("# the clock may jump, which ends timed constraints early or late",)),
                     *unit_fixes("enable --now", CHRONY_UNIT),
                 ),
                 impact=HARMLESS,

@@ -153,7 +153,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
 
 
 def _fixes_for_no_virsh() -> tuple[Fix, ...]:
-    unused = Fix(("if no VM is to run there: a location constraint, or standby",))
+    unused = Fix(("# or, if no VM is to run there, ban each with resource-discovery=never",))
     return (*install_fixes(Package.LIBVIRT, None), unused)
 
 
@@ -228,7 +228,11 @@ def _judge_authentication(
             f"tls_no_verify_certificate is set and port {port} is open",
             f"anybody who reaches port {port} is root on this node: certificates are not checked",
             node,
-            fixes=(Fix(("tls_no_verify_certificate = 0",), f"/etc/libvirt/{daemon.name}.conf"),),
+            fixes=(
+                Fix(("# first give every node a client certificate, or its migrations fail",)),
+                Fix(("tls_no_verify_certificate = 0",), daemon.file),
+                daemon.restarting(f"systemctl restart {daemon.name}"),
+            ),
             impact=UNPROTECTED,
         )
     if transport == TCP and daemon.settings.get("auth_tcp", "sasl") == "none":
@@ -251,7 +255,7 @@ def _judge_authentication(
 # (remoteSASLFinish). That leaves Kerberos, and without a ticket every migration fails.
 _TO_TLS = (
     "# or give every node certificates (https://libvirt.org/kbase/tlscerts.html), "
-    "and each VM migration_transport=tls"
+    "and each VM migration_transport=tls, which restarts it; then close the port"
 )
 
 

@@ -59,11 +59,13 @@ class Daemon(Struct, frozen=True):
         If Pacemaker runs the daemon, its resource is in maintenance meanwhile. Otherwise Pacemaker
         would see a failure, and restart every guest that depends on the daemon.
         """
+        lines = (f"{lines[0]}    # not during a migration; guests keep running", *lines[1:])
         if self.resource is None:
             return Fix(lines)
         of_it = f"crm_resource --resource {shlex.quote(self.resource)} --meta"
         before = f"{of_it} --set-parameter maintenance --parameter-value true"
-        return Fix((before, *lines, f"{of_it} --delete-parameter maintenance"))
+        check = "# go on only if the daemon runs again, or Pacemaker restarts the guests"
+        return Fix((before, *lines, check, f"{of_it} --delete-parameter maintenance"))
 
     def port(self, transport: str) -> int:
         """The port for a transport, whether the daemon listens on it or not."""
@@ -120,7 +122,7 @@ def without_authentication(daemon: Daemon) -> tuple[Fix, ...]:
     lines = (
         "# auth_tcp defaults to sasl, which needs Kerberos. Without it, anybody who reaches",
         f"# port {daemon.port('tcp')} is root here: only for an isolated network. Elsewhere give",
-        "# the VMs migration_transport=ssh or tls instead.",
+        "# the VMs migration_transport=ssh or tls instead, which restarts them.",
         'auth_tcp = "none"',
     )
     return (Fix(lines, daemon.file),)

@@ -104,7 +104,7 @@ def _judge_sbd(context: CheckContext, node: str, votes: Votes) -> Finding:
     dumps = [f"sbd -d {shlex.quote(disk)} dump" for disk in sbd.dead]
     if votes.two_node and sbd.why_reset_alone:
         why = "if the other node left, the watchdog would reset this one with all its guests"
-        fix = dumps or ["man corosync-qdevice    # or give SBD a shared disk: man sbd"]
+        fix = dumps or ["# add a quorum device or a disk for SBD, with the whole cluster stopped"]
         return _fault(_SBD, State.WRONG, node, sbd.why_reset_alone, why, *fix)
     if sbd.dead:
         state = State.WARNING if sbd.has_disk_majority else State.WRONG

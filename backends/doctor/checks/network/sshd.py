@@ -29,7 +29,7 @@ _CONFIG = "/etc/ssh/sshd_config"
 _RELOAD = "sshd -t && systemctl reload sshd"
 _OTHER_WAYS = (
     "# or leave sshd as it is, and set migration_user to an account that may log in and use"
-    " libvirt, or migration_transport to tls"
+    " libvirt, or migration_transport to tls; either restarts the VM"
 )
 
 

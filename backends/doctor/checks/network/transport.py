@@ -301,13 +301,14 @@ def _ssh_fixes(
         return _firewall(target, f"{port[1]}/tcp")
     # The login has worked, but libvirt does not admit that user.
     if user_of(uri) != "root" and re.search("Permission denied|polkit", said):
-        return (Fix((shlex.join(("usermod", "-aG", "libvirt", user_of(uri))),), node=target),)
+        join = shlex.join(("usermod", "-aG", "libvirt", user_of(uri)))
+        return (Fix((f"{join}    # that makes the user as powerful as root",), node=target),)
     return _fixes(context, target, uri, said)
 
 
 def _fixes(context: CheckContext, target: str, uri: str, said: str) -> tuple[Fix, ...]:
     if "refused" in said:
-        return (Fix((f"# let libvirt listen on {target}: see the libvirt findings there",)),)
+        return (Fix((f"# let libvirt listen on {target}, and let its firewall admit this node",)),)
     if "No route to host" in said or "timed out" in said:
         return _firewall(target, "16509/tcp" if "+tcp" in uri else "16514/tcp")
     if "uthentication failed" in said or "SASL" in said:
@@ -316,9 +317,7 @@ def _fixes(context: CheckContext, target: str, uri: str, said: str) -> tuple[Fix
             restart = daemon.restarting(f"systemctl restart {daemon.name}")
             return tuple(replace(fix, node=target) for fix in (*setting, restart))
         return _sasl(uri, target)
-    if "ertificate" in said:
-        return (Fix(("# repair its certificates: see the libvirt findings",)),)
-    return (Fix((f"virsh -c {shlex.quote(uri)} version",)),)
+    return ()
 
 
 def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
@@ -329,6 +328,7 @@ def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
         return (
             Fix(("mech_list: gssapi",), server, node=target),
             Fix(("kinit -k    # each node's keytab also needs a key for libvirt/HOST",)),
+            Fix(("# renew that ticket by a timer: migrations fail once it has expired",)),
             Fix(("# over plain TCP libvirt accepts only GSSAPI; for a password, switch to TLS",)),
         )
     return (
@@ -346,6 +346,7 @@ def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
             ),
             "/etc/libvirt/auth.conf",
         ),
+        Fix(("chmod 600 /etc/libvirt/auth.conf",)),
     )
 
 
@@ -353,10 +354,11 @@ def _firewall(node: str, ports: str) -> tuple[Fix, ...]:
     number, _, protocol = ports.partition("/")
     firewalld = (
         f"firewall-cmd --permanent --add-port={ports}",
-        "firewall-cmd --reload",
+        f"firewall-cmd --add-port={ports}",  # a reload would drop all rules that are not permanent
     )
     ufw = f"ufw allow {number.replace('-', ':')}/{protocol}"
     return (
+        Fix(("# this admits every host; on an open network, admit only the nodes",), node=node),
         Fix((ufw,), family=Family.DEBIAN, node=node),
         Fix(firewalld, family=Family.RHEL, node=node),
         Fix(firewalld, family=Family.SUSE, node=node),
@@ -413,8 +415,14 @@ def _blocked(context: CheckContext, source: str, host: str, memory: _Memory, sai
     first, last = _range(context, memory)
     fixes = _firewall(target, f"{first}-{last}/tcp")
     if host != target and host == default_ram_hosts(context)[target]:
-        setting = f'migration_host = "{target}" in /etc/libvirt/qemu.conf'
-        fixes += (Fix((f"# or have the RAM sent to the node's name: {setting}",), node=target),)
+        setting = f'migration_host = "{target}" in /etc/libvirt/qemu.conf, and restart libvirt'
+        fixes += (
+            Fix((f"# or have the RAM sent to the node's name: {setting}",), node=target),
+            Fix(
+                ("# if corosync uses that network, a migration can then get a node fenced",),
+                node=target,
+            ),
+        )
     return Finding(
         Topic.TRANSPORT,
         "migration ports",

@@ -205,7 +205,9 @@ def _of_stack(context: CheckContext, node: str, mount: Mount) -> Iterator[Findin
     if not state.online or (mounted and state.heartbeat is False):
         why = "OCFS2 cannot be mounted without its cluster stack, or fences the node"
         fix = Fix(("systemctl enable o2cb.service", "systemctl restart o2cb.service"))
-        yield _wrong(node, "the cluster stack of OCFS2 is not online", why, fix)
+        first = Fix(("# first move all guests off this node, and unmount OCFS2 there",))
+        advice = (first, fix) if mounted else (fix,)
+        yield _wrong(node, "the cluster stack of OCFS2 is not online", why, *advice)
 
 
 def _uses_dlm(context: CheckContext, mount: Mount) -> bool:
@@ -255,7 +257,8 @@ def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
 def _start_dlm(context: CheckContext, node: str) -> Fix:
     if configured := context.configuration.of_agent(_DLM.agent):
         return Fix(fixes.probe_again(configured[0], node))
-    return Fix((fixes.create_clone(_DLM, _TIMEOUT_S),))
+    price = "# once for the cluster, and only with working fencing: the dlm has failed nodes fenced"
+    return Fix((price, fixes.create_clone(_DLM, _TIMEOUT_S)))
 
 
 def _create_mount(context: CheckContext, mount: Mount, device: str | None) -> tuple[Fix, ...]:
@@ -267,7 +270,8 @@ def _create_mount(context: CheckContext, mount: Mount, device: str | None) -> tu
     if not all(value.isprintable() for value in parameters.values()):
         return ()
     resource = Resource(name, "ocf:heartbeat:Filesystem", parameters, clone=f"{name}-clone")
-    lines = [fixes.create_clone(resource, _TIMEOUT_S)]
+    price = "# once for the cluster; order the VMs after it, or a standby kills them to unmount it"
+    lines = [price, fixes.create_clone(resource, _TIMEOUT_S)]
     if _uses_dlm(context, mount) and (dlm := context.configuration.of_agent(_DLM.agent)):
         lines += (str(link(resource, dlm[0])) for link in (fixes.order, fixes.colocate))
     return (Fix(tuple(lines)),)

@@ -20,6 +20,7 @@ from backends.model.text import all_of, with_reason
 from backends.pacemaker.cib.locations import Restriction, is_cli_constraint
 
 _FENCE_HANDLER = "drbd-fence-by-handler-"
+_MAY_MOVE = Fix(("# Pacemaker may then move the storage, which reboots the VMs on it",))
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
@@ -107,7 +108,10 @@ def _unless_grouped(dependent: Resource, provider: Resource, command: Command) -
     if dependent.group and dependent.group == provider.group:
         advice = f"# in the group {dependent.group}, put {provider.id} before {dependent.id}"
         return (Fix((advice,), restarts=True),)
-    return Fix.of(command) if dependent.is_vm else (Fix((str(command),)),)
+    if dependent.is_vm:
+        return Fix.of(command)
+    price = f"# where {provider.id} is not active, this may stop {dependent.id} and its VMs"
+    return (Fix((price, str(command))),)
 
 
 def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
@@ -133,7 +137,9 @@ def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
         return replace(finding, state=State.NOT_USED)
     nodes = restriction.banned or restriction.preferred
     clear = Fix(tuple(str(constraint_commands.clear_move(resource, node)) for node in nodes))
-    return replace(finding, why=with_reason("a move or a ban left it behind", why), fixes=(clear,))
+    return replace(
+        finding, why=with_reason("a move or a ban left it behind", why), fixes=(_MAY_MOVE, clear)
+    )
 
 
 def _of_fence_handler(context: CheckContext, restriction: Restriction, finding: Finding) -> Finding:
@@ -144,6 +150,6 @@ def _of_fence_handler(context: CheckContext, restriction: Restriction, finding: 
             "DRBD's fence handler left it behind, and the replicas are in sync", finding.why
         )
         delete = Fix((str(constraint_commands.delete_constraint(restriction.id)),))
-        return replace(finding, why=why, fixes=(delete,))
+        return replace(finding, why=why, fixes=(_MAY_MOVE, delete))
     why = f"{finding.why}. Leave it until DRBD is in sync: it keeps them from outdated data"
     return replace(finding, why=why)

@@ -15,17 +15,19 @@ from backends.model.cluster import VM
 from backends.model.findings import Fix
 from backends.model.replace import replace
 
+AT_NEXT_START = Fix(("# on every node; it takes effect once the VM is stopped and started",))
+_UNTIL_REBOOT = Fix(("# that lasts until the node reboots",))
+
 
 def advise_allowing_migration(resource: Resource) -> tuple[Fix, ...]:
     """Return the ways to make libvirt migrate with a disk that it takes for a local one."""
     options = f"{resource.parameters.get('migrate_options', '')} --unsafe".strip()
     unsafe = set_for_migrations(resource, "migrate_options", options)
+    setting = "set shared_filesystems in qemu.conf"
     return (
+        Fix(("# --unsafe turns off libvirt's check of all its disks: each needs cache='none'",)),
         *(replace(fix, command=None) for fix in unsafe),
-        Fix(
-            ('shared_filesystems = [ "DIRECTORY" ]    # on every node, if libvirt supports it',),
-            "/etc/libvirt/qemu.conf",
-        ),
+        Fix((f"# or, if libvirt has it, {setting} on every node, and restart libvirt",)),
     )
 
 
@@ -41,6 +43,7 @@ def advise_shared_storage(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, 
     return (
         Fix((copy,), node=vm.node),
         Fix(("<source file='SHARED-PATH'/>",), resource.config),
+        Fix(("# edit that file at once, on every node, or the next start uses the outdated disk",)),
     )
 
 
@@ -48,9 +51,11 @@ def advise_on_missing_disk(
     home: PathInfo, disk: Disk, vm: VM, mount: Resource | None, node: str
 ) -> tuple[Fix, ...]:
     """Return how to make a disk available on `node`, or to eject it if it is only a medium."""
-    if not disk.writable and not backing.is_backing(disk):
+    if disk.device in ("cdrom", "floppy") and not backing.is_backing(disk):
         words = ("change-media", get_domain_name(vm), disk.target, "--eject")
-        return (Fix((shlex.join(("virsh", "-c", "qemu:///system", *words)),), node=vm.node),)
+        eject = shlex.join(("virsh", "-c", "qemu:///system", *words))
+        lasting = "# remove the medium from the VM's config file too, on every node"
+        return Fix((eject,), node=vm.node), Fix((lasting,), node=vm.node)
     if mount is not None:
         return (Fix(probe_again(mount, node)),)
     if home.mount is not None and not home.is_block:
@@ -60,9 +65,11 @@ def advise_on_missing_disk(
             hint = f"# this needs an entry in /etc/fstab that mounts it as on {vm.node}"
             return (Fix((hint, shlex.join(("mount", home.mount.target)))),)
         command = ("mount", "-t", fstype, home.stable_device, home.mount.target)
-        return (Fix((shlex.join(command),)),)
+        return Fix((shlex.join(command),)), _UNTIL_REBOOT
     if logical := home.logical_volumes:
-        return (Fix((shlex.join(("lvchange", "-asy", "/".join(logical[0]))),)),)
+        if len({each.name for each in home.devices if each.kind == "lvm"}) > 1:
+            return ()  # a thin pool, a snapshot or RAID is destroyed if two nodes activate it
+        return Fix((shlex.join(("lvchange", "-asy", "/".join(logical[0]))),)), _UNTIL_REBOOT
     return (Fix(("lsblk --paths --output NAME,WWN,TRAN",)),)
 
 
@@ -73,4 +80,7 @@ def advise_stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -
         return (Fix((f"{dump}    # compare the nodes",)),)
     if home.stable_device in (None, home.path):
         return (Fix(("ls -l /dev/disk/by-id/",), node=vm.node),)
-    return (Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),)
+    return (
+        Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),
+        AT_NEXT_START,
+    )

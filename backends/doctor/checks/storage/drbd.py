@@ -561,7 +561,11 @@ def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Findi
                 State.WRONG,
                 f"{resource.clone}: promoted-max is 1",
                 "Pacemaker keeps DRBD primary on one node: the guest cannot open it on another",
-                fixes=(Fix((str(set_meta(resource.clone, "promoted-max", "2")),)),),
+                fixes=(
+                    drbd_fixes.TWO_PRIMARIES,
+                    Fix(("# first allow two primaries in DRBD on every node, or promotion fails",)),
+                    Fix((str(set_meta(resource.clone, "promoted-max", "2")),)),
+                ),
                 # DRBD 9 becomes primary automatically when the device is opened.
                 impact=MIGRATION_RISKY if auto_promotes else MIGRATION_FAILS,
             )

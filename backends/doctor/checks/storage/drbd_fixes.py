@@ -11,25 +11,31 @@ from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.resources import Resource
 from backends.model.findings import Fix
 
+TWO_PRIMARIES = Fix(
+    ("# only with working fencing, and if no node mounts a non-cluster file system from it",)
+)
+
 
 def allow_two_primaries(view: View) -> tuple[Fix, ...]:
     name = shlex.quote(view.resource.name)
     if view.by_linstor:
         words = "linstor resource-definition drbd-options --allow-two-primaries yes --protocol C"
-        return (Fix((f"{words} {name}",)),)
+        return TWO_PRIMARIES, Fix((f"{words} {name}",))
     if view.series == "8.3":
         lines = ("protocol C;", "net {", "    allow-two-primaries;", "}")
     else:
         lines = ("net {", "    protocol C;", "    allow-two-primaries yes;", "}")
     file = view.configured
-    return _adjust(view, () if file and file.two_primaries and file.protocol == "C" else lines)
+    is_written = file and file.two_primaries and file.protocol == "C"
+    return TWO_PRIMARIES, *_adjust(view, () if is_written else lines)
 
 
 def enable_fencing(view: View) -> tuple[Fix, ...]:
     name = shlex.quote(view.resource.name)
     if view.by_linstor:
         words = "linstor resource-definition drbd-options --quorum majority --on-no-quorum io-error"
-        return (Fix((f"{words} {name}    # with three nodes",)),)
+        price = "# only with three nodes or more: without a majority, the guests get I/O errors"
+        return (Fix((price, f"{words} {name}")),)
     new = view.series == "9"
     suffix = ".9.sh" if new else ".sh"
     lines = (
@@ -42,15 +48,15 @@ def enable_fencing(view: View) -> tuple[Fix, ...]:
         f' "/usr/lib/drbd/crm-unfence-peer{suffix}";',
         "}",
     )
-    return _adjust(
-        view, () if view.configured and view.configured.fencing != "dont-care" else lines
-    )
+    price = "# only with working fencing: if the link fails, I/O freezes until the peer is shut out"
+    is_written = view.configured and view.configured.fencing != "dont-care"
+    return Fix((price,)), *_adjust(view, () if is_written else lines)
 
 
 def _adjust(view: View, lines: tuple[str, ...]) -> tuple[Fix, ...]:
     """Without lines, the file is right already and was never applied."""
     adjust = Fix((f"drbdadm adjust {shlex.quote(view.resource.name)}",))
-    section = f"# within: resource {view.resource.name} {{ … }}"
+    section = f"# within: resource {view.resource.name} {{ … }}, the same on all its hosts"
     return (Fix((section, *lines), view.file), adjust) if lines else (adjust,)
 
 
@@ -77,6 +83,7 @@ def resolve_split_brain(
     disconnect = () if is_alone else ("disconnect",)  # 8.4 fails without a connection
     lines = (
         f"# This discards what {victim} wrote since the split. The guests run on {survivor}.",
+        f"# If a guest has run on {victim} since then, back up that replica first.",
         " && ".join(f"drbdadm {verb} {name}" for verb in ("secondary", *disconnect, discard)),
     )
     advice = Fix(lines, node=victim), Fix((f"drbdadm adjust {name}",), node=survivor)

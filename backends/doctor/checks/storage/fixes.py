@@ -9,7 +9,11 @@ from lxml import etree
 
 from backends.doctor.resources import Resource
 from backends.model.commands.cib_commands import create_element
+from backends.model.findings import Fix
 from backends.model.plan import Command
+
+EMPTY_FIRST = Fix(("# one node at a time, after moving all guests off it",))
+FOR_ALL_LOCKS = Fix(("# on every node in turn; a guest is locked from its next move or start",))
 
 
 def _anchor(provider: Resource) -> str:

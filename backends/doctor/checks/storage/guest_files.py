@@ -191,7 +191,9 @@ def _advise(
         yield Fix((f"# mount the storage of {it.path} on {all_of(nodes)} too",))
         return
     if it.kind is None:
-        yield Fix((f"use a file system that all nodes share for {it.path}",))
+        yield Fix(
+            (f"# set snapshot of {vm.id} to a directory that all nodes share",), restarts=True
+        )
         return
     copy = f"SHARED/{posixpath.basename(it.path)}"
     old, new = shlex.quote(it.path), shlex.quote(copy)

@@ -211,7 +211,7 @@ def _not_logged_in(node: str, session: Session, state: State) -> Finding:
         fixes=(
             Fix(
                 (
-                    f"iscsiadm -m discovery -t sendtargets -p {portal}",
+                    f"iscsiadm -m discovery -t sendtargets -p {portal} -o new",
                     f"iscsiadm -m node -T {target} -p {portal} --login",
                 )
             ),

@@ -20,6 +20,7 @@ from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import restart_of
 from backends.doctor.checks.storage import disks, leases, providers, sanlock, virtlockd
 from backends.doctor.checks.storage import paths as path_info
+from backends.doctor.checks.storage.fixes import EMPTY_FIRST, FOR_ALL_LOCKS
 from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
@@ -166,7 +167,10 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
         return
     usual = max(count, key=lambda manager: (count[manager], manager != "none", manager))
     word = {"virtlockd": "lockd"}.get(usual, usual)
-    lines = (f'lock_manager = "{word}"',) if usual != "none" else ('#lock_manager = "lockd"',)
+    prepare = Fix((f"# set {usual} up as on the other nodes, or no guest starts here",))
+    change = [prepare, Fix((f'lock_manager = "{word}"',), "/etc/libvirt/qemu.conf")]
+    if usual == "none":
+        change = [Fix(("# remove lock_manager, which ends all locking",), "/etc/libvirt/qemu.conf")]
     why = (
         "each node sees only its own locks: nothing prevents a guest from being started a second "
         "time there"
@@ -180,7 +184,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
                 f"its lock manager is {settings.manager}, the others' is {usual}",
                 why,
                 node,
-                fixes=(Fix(lines, "/etc/libvirt/qemu.conf"), restart_of(context, node)),
+                fixes=(EMPTY_FIRST, *change, restart_of(context, node)),
                 paths=tuple(
                     way
                     for other, theirs in known.items()
@@ -213,6 +217,7 @@ def _none(context: CheckContext, on_block: frozenset[str]) -> Finding:
         "no lock manager protects the block devices of the VMs",
         "a guest that is started a second time, by hand or after a split, destroys its own disk",
         fixes=(
+            FOR_ALL_LOCKS,
             Fix(('lock_manager = "lockd"',), "/etc/libvirt/qemu.conf"),
             Fix(('file_lockspace_dir = "A-SHARED-DIRECTORY"',), virtlockd.CONF),
             Fix(("systemctl enable --now virtlockd.socket",)),
@@ -277,6 +282,8 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
 def _bad_directory(node: str, seen: str, path: str, impact: Impact) -> Finding:
     why = "locks that only one node sees do not protect a disk from the other nodes"
     lines = (f"SERVER:/EXPORT {path} nfs hard,_netdev 0 0",)
+    folder = shlex.quote(path)
+    mount = f"mkdir -p {folder} && mount {folder}    # then reboot the node, to renew its locks"
     return Finding(
         Topic.LOCKING,
         "directory",
@@ -284,7 +291,7 @@ def _bad_directory(node: str, seen: str, path: str, impact: Impact) -> Finding:
         seen,
         why,
         node,
-        fixes=(Fix(lines, "/etc/fstab"), Fix((f"mount {shlex.quote(path)}",))),
+        fixes=(EMPTY_FIRST, Fix(lines, "/etc/fstab"), Fix((mount,))),
         impact=impact,
     )
 

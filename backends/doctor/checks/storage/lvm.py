@@ -213,7 +213,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
             fixes=(
                 Fix(("global {", "    use_lvmlockd = 1", "}"), "/etc/lvm/lvm.conf"),
                 *install_fixes(Package.LVMLOCKD, None),
-                Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
+                Fix((f"# start {kind} and lvmlockd, and activate {name}, as the other nodes do",)),
             ),
             impact=CANNOT_RUN,
             code=Code.LOCK_MANAGER,
@@ -272,7 +272,10 @@ def _exclusively_active(context: CheckContext, node: str, volume: Volume, group:
     agents = (each.parameters for each in context.configuration.of_agent(_ACTIVATE))
     modes = {each.get("activation_mode") for each in agents if each.get("vgname") == group.name}
     is_lasting = group.shared and modes != {"shared"}
-    agent = ("vg_access_mode=lvmlockd activation_mode=shared",) if is_lasting else ()
+    lasting = (
+        "# to make it last, clone its LVM-activate resource, with activation_mode=shared;",
+        "# that restarts every VM that depends on it, and rules out LVM snapshots",
+    )
     return Finding(
         Topic.STORAGE,
         "lvm",
@@ -282,7 +285,7 @@ def _exclusively_active(context: CheckContext, node: str, volume: Volume, group:
         node,
         fixes=(
             Fix((f"lvchange -a{'s' if group.shared else ''}y {name}",)),
-            *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
+            *([Fix(lasting)] if is_lasting else []),
         ),
         impact=MIGRATION_FAILS,
         paths=(MigrationPath(),),  # no other node can activate it
@@ -301,11 +304,12 @@ def _unguarded(name: str) -> Finding:
         fixes=(
             Fix(
                 (
-                    "# first run dlm and lvmlockd as clones, and stop the guests in the group",
+                    "# first stop all guests in the group, and deactivate it on every node;",
+                    "# set use_lvmlockd = 1 there, and clone dlm and lvmlockd, which need fencing",
                     f"vgchange --lock-type dlm {group}",
                 )
             ),
-            Fix((f"vgchange --lock-start {group} && vgchange -asy {group}    # on every node",)),
+            Fix(("# then activate it by a clone of LVM-activate, with activation_mode=shared",)),
         ),
         impact=UNPROTECTED,
     )

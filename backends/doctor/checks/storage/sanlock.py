@@ -10,6 +10,7 @@ from itertools import count
 
 from msgspec import Struct
 
+from backends.doctor.checks.storage.fixes import EMPTY_FIRST
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import (
@@ -159,7 +160,10 @@ def _of_node(
 ) -> Iterator[Finding]:
     if not status.running:
         why = "libvirt uses sanlock there: without its daemon no guest starts on this node"
-        lines = ("systemctl enable --now wdmd.service sanlock.service",)
+        lines = (
+            "# wdmd needs a watchdog that SBD does not use, and may reset a node without storage",
+            "systemctl enable --now wdmd.service sanlock.service",
+        )
         yield _blocks_migrations_to(
             _wrong(node, "the sanlock daemon is not running", why, Fix(lines))
         )
@@ -171,7 +175,9 @@ def _of_node(
         yield _wrong(node, "host_id is not set", why, own, restart)
     elif ids[conf.host_id] > 1:
         why = "two nodes with the same host_id cannot both join the lockspace: libvirt fails on one"
-        yield _wrong(node, f"another node has host_id {conf.host_id} too", why, own, restart)
+        seen = f"another node has host_id {conf.host_id} too"
+        reboot = Fix(("# then reboot the node: sanlock keeps the id with which it has joined",))
+        yield _wrong(node, seen, why, EMPTY_FIRST, own, reboot)
     elif status.running and LIBVIRT not in {space.name for space in status.lockspaces}:
         why = "libvirt cannot take the leases of a guest's disks there: no guest starts"
         yield _blocks_migrations_to(

@@ -283,7 +283,9 @@ def _find_managed_mount(context: CheckContext, place: PathInfo) -> Resource | No
 def _allow_start_if_following(finding: Finding, disk: Disk, storage: Storage) -> Finding:
     """Limit a finding to live migrations, if Pacemaker provides the disk before each start."""
     if disk.path in storage.following:
-        return replace(finding, impact=MIGRATION_FAILS)
+        # Activating it on a second node would bypass Pacemaker.
+        fixes = () if finding.code is Code.DISK_MISSING else finding.fixes
+        return replace(finding, impact=MIGRATION_FAILS, fixes=fixes)
     return finding
 
 
@@ -431,7 +433,10 @@ def _judge_cache_mode(
         "before QEMU 4.0 the target may use stale pages from its own cache: libvirt refuses the "
         "migration, and with --unsafe the guest's data may be damaged",
         vm=vm.id,
-        fixes=(Fix((f"<driver name='qemu' cache='none'/>  (of {disk.target})",), resource.config),),
+        fixes=(
+            Fix((f"set cache='none' in the <driver> of {disk.target}",), resource.config),
+            disk_fixes.AT_NEXT_START,
+        ),
         impact=MIGRATION_FAILS if refused else MIGRATION_RISKY,
         code=Code.CACHE,
     )

@@ -80,10 +80,11 @@ def judge(context: CheckContext, vm: VM, path: str, seen: str, *, known: bool) -
 
 def _finding(vm: VM, node: str, seen: str, way: MigrationPath, impact: Impact) -> Finding:
     start = "" if way.source is None else "; it takes effect at the guest's next start"
-    fixes = [Fix((f"{NEEDED}{start}",))]
+    fixes = [Fix((f"# install {NEEDED}{start}",))]
     if impact is _DELETES:
         fixes += (
-            Fix(("libvirt has to take it for shared: see shared_filesystems in qemu.conf",)),
+            Fix(("# on every node, name its directory in shared_filesystems of qemu.conf",)),
+            Fix(("# until then, let each move reboot the guest",)),
             *Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "false")),
         )
     return Finding(

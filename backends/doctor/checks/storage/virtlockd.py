@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from msgspec import Struct
 
+from backends.doctor.checks.storage.fixes import EMPTY_FIRST, FOR_ALL_LOCKS
 from backends.model.findings import (
     Finding,
     Fix,
@@ -67,7 +68,7 @@ def judge(
 ) -> Iterator[Finding]:
     """`settings` contains the nodes whose libvirt uses virtlockd, `on_block` the VMs on block
     devices. `restart` returns the fix that makes libvirt read its files again."""
-    first = next(iter(settings.values()), Settings())
+    first = next((each for each in settings.values() if each.directories), Settings())
     for node, conf in settings.items():
         problems = list(_of_node(node, listens(sockets[node]), restart(node)))
         if conf != first:
@@ -77,7 +78,7 @@ def judge(
             )
             fix = Fix(tuple(f'{key} = "{path}"' for key, path in first.directories), CONF)
             seen = f"its locks are in {named}"
-            problems.append(_finding(node, State.WRONG, seen, why, fix, restart(node)))
+            problems.append(_finding(node, State.WRONG, seen, why, EMPTY_FIRST, fix, restart(node)))
         seen = "virtlockd is listening"
         yield from problems or [Finding(Topic.LOCKING, "virtlockd", State.OK, seen, node=node)]
     if on_block and settings and not any(conf.directories for conf in settings.values()):
@@ -88,6 +89,7 @@ def judge(
             "no lockspace directory is set, but VMs use block devices as disks",
             "other hosts do not see a lock on a file in /dev: nothing is locked between nodes",
             fixes=(
+                FOR_ALL_LOCKS,
                 Fix(('file_lockspace_dir = "A-SHARED-DIRECTORY"',), CONF),
                 restart(None),
             ),

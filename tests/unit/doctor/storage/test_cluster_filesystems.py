@@ -63,7 +63,7 @@ def test_gfs2_that_is_not_mounted_is_wrong_there() -> None:
     dlm = Resource("dlm", "ocf:pacemaker:controld", clone="locking")
     findings = bad(of_fs({**good(), fs.MOUNTS.name: answer("findmnt-none.json")}, "gfs2", dlm))
     assert [(each.state, each.node) for each in findings] == [(State.WRONG, "bravo")]
-    clone, order, colocation = findings[0].fixes[0].lines
+    _, clone, order, colocation = findings[0].fixes[0].lines
     assert (
         "interleave" in clone and 'first="locking"' in order and 'with-rsc="locking"' in colocation
     )

@@ -107,7 +107,7 @@ def test_a_missing_constraint_is_named_and_its_fix_adds_it(old, new, seen):
     constraints = COMPLETE.replace(old, new)
     findings = problems(cib(constraints))
     assert [each.seen for each in findings] == [seen]
-    (command,) = advice(findings)
+    *_, command = advice(findings)
     assert problems(cib(constraints + shlex.split(command)[-1])) == []
 
 
@@ -133,7 +133,9 @@ def test_a_forgotten_ban_on_the_storage_is_reported_and_a_sites_own_is_not():
     ban = '<rsc_location id="cli-ban-ms-on-bravo" rsc="ms" node="bravo" score="-INFINITY"/>'
     (finding,) = problems(cib(COMPLETE + ban))
     assert finding.seen == "cli-ban-ms-on-bravo keeps ms from running on bravo"
-    assert advice([finding]) == ["crm_resource --clear --resource ms --node bravo"]
+    price, command = advice([finding])
+    assert "reboots the VMs" in price
+    assert command == "crm_resource --clear --resource ms --node bravo"
     assert problems(cib(COMPLETE + ban.replace("cli-ban", "never"))) == []
 
 

@@ -128,7 +128,7 @@ def test_what_libvirt_does_not_know_to_be_shared_needs_unsafe() -> None:
 def test_the_fix_for_it_keeps_the_options_that_there_are() -> None:
     foreign = place(FILE, mount=("mfs#master", "fuse.mfs", "/srv"))
     (finding,) = bad(found(foreign, foreign, parameters={"migrate_options": "--auto-converge"}))
-    assert "'--auto-converge --unsafe'" in finding.fixes[0].lines[0]
+    assert "'--auto-converge --unsafe'" in finding.fixes[1].lines[0]
 
 
 def test_libvirt_may_have_been_told_that_it_is_shared() -> None:

@@ -214,17 +214,17 @@ def test_the_fix_is_written_as_the_version_reads_it() -> None:
     outputs = eight("proc-drbd-8.3")
     config = answer("drbdadm-8.3-dump-xml.xml").replace('<option name="allow-two-primaries"/>', "")
     (finding,) = bad(found({**outputs, drbd.CONFIGURED.name: config}))
-    assert "    allow-two-primaries;" in finding.fixes[0].lines
-    assert finding.fixes[0].file == "/etc/drbd.d/web.res"
+    assert "    allow-two-primaries;" in finding.fixes[1].lines
+    assert finding.fixes[1].file == "/etc/drbd.d/web.res"
 
 
 def test_the_fix_names_the_file_that_there_is() -> None:
     show = answer("drbdsetup-9-show.json").replace('"protocol": "C"', '"protocol": "A"')
     (finding,) = bad(found({**nine(), drbd.SHOW.name: show}))
-    assert [fix.lines for fix in finding.fixes] == [("drbdadm adjust web",)], "the file is right"
+    assert [fix.lines for fix in finding.fixes[1:]] == [("drbdadm adjust web",)], "file is right"
     config = answer("drbdadm-9-dump-xml.xml").replace('"C"', '"A"')
     (finding,) = bad(found({**nine(), drbd.SHOW.name: show, drbd.CONFIGURED.name: config}))
-    assert finding.fixes[0].file == "/etc/drbd.conf"
+    assert finding.fixes[1].file == "/etc/drbd.conf"
 
 
 def test_a_copy_at_another_site_may_be_behind() -> None:
@@ -259,7 +259,8 @@ def test_what_linstor_writes_is_changed_with_linstor() -> None:
         "/etc/drbd.conf:3", "/var/lib/linstor.d/web.res:3"
     )
     (finding,) = bad(found({**nine(), drbd.SHOW.name: show, drbd.CONFIGURED.name: config}))
-    (fix,) = finding.fixes
+    condition, fix = finding.fixes
+    assert "only with working fencing" in condition.lines[0]
     assert fix.lines[0].startswith("linstor resource-definition drbd-options")
 
 

@@ -43,7 +43,10 @@ def test_a_missing_mount_is_mounted_as_glusterfs():
     report = examine("unmounted")
     assert find_blocked(report, "charlie") == {"fuse1", "pool1"}
     assert not find_blocked(report, "bravo")
-    assert list_advice(report) == {"mount -t glusterfs alpha:/gv /mnt/gv"}
+    assert list_advice(report) == {
+        "mount -t glusterfs alpha:/gv /mnt/gv",
+        "# that lasts until the node reboots",
+    }
 
 
 def test_only_libgfapi_needs_glusterd_on_the_target():

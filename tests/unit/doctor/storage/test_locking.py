@@ -78,7 +78,8 @@ def test_lock_managers_that_differ_are_found_on_one_node(here: str, there: str) 
 def test_a_node_without_the_others_lock_manager_is_the_one_to_blame() -> None:
     (finding,) = [each for each in found(LOCKD, "") if each.check == "manager"]
     assert finding.node == "bravo"
-    assert finding.fixes[0].lines == ('lock_manager = "lockd"',)
+    assert "moving all guests off" in finding.fixes[0].lines[0]
+    assert finding.fixes[2].lines == ('lock_manager = "lockd"',)
 
 
 def test_virtlockd_that_listens_on_both_is_good() -> None:
@@ -89,7 +90,7 @@ def test_virtlockd_that_does_not_listen_is_wrong_there() -> None:
     (finding,) = bad(found(LOCKD, LOCKD, bravo={virtlockd.SOCKETS.name: "\n"}))
     assert (finding.state, finding.node) == (State.WRONG, "bravo")
     assert "virtlockd.socket" in finding.fixes[0].lines[0]
-    assert finding.fixes[1].lines == ("systemctl restart libvirtd",)
+    assert finding.fixes[1].lines[0].startswith("systemctl restart libvirtd ")
     assert (finding.effect, finding.paths) == (
         Effect.SENDING_FAILS,
         (MigrationPath(target="bravo"),),

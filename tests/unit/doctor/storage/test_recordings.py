@@ -74,7 +74,8 @@ def test_each_disk_is_followed_down_to_its_resources(profile, needs):
 
 
 def test_settings_that_were_never_applied_only_need_adjust():
-    assert {line for _, line in advice(replay("drbd", "unadjusted"))} == {"drbdadm adjust r0"}
+    lines = advice(replay("drbd", "unadjusted"))
+    assert {line for _, line in lines if not line.startswith("#")} == {"drbdadm adjust r0"}
 
 
 def test_of_a_split_brain_the_side_without_the_guest_is_discarded():
@@ -106,7 +107,8 @@ def test_a_mount_is_advised_by_a_name_that_holds_on_every_node():
     lines = advice(
         replace(context, configuration=replace(context.configuration, resources=only_vm))
     )
-    assert lines
-    for _, line in lines:
+    commands = [line for _, line in lines if not line.startswith("#")]
+    assert commands
+    for line in commands:
         assert "/dev/disk/by-id/wwn-0x60000000000000000e00000000010001" in line
         assert "/dev/sd" not in line and "dlm" not in line
