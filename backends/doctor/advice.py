@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.moves.estimate import can_fit_timeout
+from backends.analysis.moves.verdict import describe_reboot
+from backends.doctor.causes import DEPENDENCIES, find_lasting_obstacle
 from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.impact import Effect, Start
@@ -20,9 +22,6 @@ FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
 again when the report is needed."""
 _MOST_UNKNOWN = 3
-
-_REMOVE_BANS = frozenset({Code.LEFTOVERS, Code.CONFINED})
-"""The findings whose fix removes the bans of a VM."""
 
 
 def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
@@ -44,6 +43,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
             )
         ) != verdict.not_checked:
             verdict = replace(verdict, not_checked=unchecked)
+        verdict = _with_lasting_obstacles(cluster, verdict, report)
     reasons: list[str] = []
     failing: list[str] = []
     busy: list[str] = []
@@ -75,6 +75,34 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
         expected_failures=tuple(failing),
         busy=tuple(busy),
     )
+
+
+def why_not_live(vm: VM, action: Action, report: Report) -> str | None:
+    """Return why a VM without `allow-migrate` is restarted: first what that would not cure."""
+    obstacle = find_lasting_obstacle(_affecting(report, action))
+    if obstacle is None or obstacle.node in report.restricted_nodes - {None}:
+        return vm.live_migration.reason
+    if obstacle.check == DEPENDENCIES:
+        return obstacle.seen
+    if obstacle.hinders:
+        return in_words(obstacle)
+    return f"{in_words(obstacle)}, and {vm.live_migration.reason}"
+
+
+def _with_lasting_obstacles(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
+    """Reword the reasons that blame `allow-migrate`, where the doctor knows a deeper one."""
+    reworded = {}
+    for action in verdict.actions:
+        vm = cluster.vm(action.resource)
+        if vm is None or vm.live_migration.possible is not False:
+            continue
+        old, new = vm.live_migration.reason, why_not_live(vm, action, report)
+        if old and new and old != new:
+            reworded[describe_reboot(vm.id, old)] = describe_reboot(vm.id, new)
+            reworded[old] = new  # as the verdict on a standby has it
+    if not reworded:
+        return verdict
+    return replace(verdict, reasons=tuple(reworded.get(each, each) for each in verdict.reasons))
 
 
 def are_running_jobs(faults: Iterable[Finding]) -> bool:
@@ -260,6 +288,6 @@ def keep_protective_bans(cluster: Cluster, findings: Sequence[Finding]) -> Itera
     """The findings, without fixes that would remove such a ban."""
     harmful = [each for each in findings if each.hinders]
     for each in findings:
-        vm = cluster.vm(each.vm) if each.vm and each.code in _REMOVE_BANS else None
+        vm = cluster.vm(each.vm) if each.vm and each.fixes and each.code is Code.LEFTOVERS else None
         why = "; ".join(why_bans_protect(vm, harmful)) if vm is not None else ""
         yield replace(each, why=why, fixes=()) if why else each

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
-from backends.model.findings import Code, Finding, State, Topic
+from backends.model.findings import Code, Doubt, Finding, State, Topic
+from backends.model.impact import Effect
 from backends.model.replace import replace
 
 _BELOW_A_MOUNT = (Code.ISCSI, Code.GROUP_MISSING, Code.LOCK_MANAGER)
@@ -17,6 +18,29 @@ _CAUSES = {
     Code.DISK_MISSING: (*_BELOW_A_MOUNT, Code.VOLUME_EXCLUSIVE, Code.NOT_MOUNTED),
 }
 """What may explain a finding, the deepest cause first."""
+DEPENDENCIES = "dependencies"
+_OF_THE_GUEST = (Topic.STORAGE, Topic.DEVICES, Topic.CPU)
+
+
+def find_lasting_obstacle(findings: Iterable[Finding]) -> Finding | None:
+    """Return what would still prevent a live migration once the VM has `allow-migrate` and a
+    transport. A device that may do so counts last."""
+    obstacles = []
+    for each in findings:
+        if each.check == DEPENDENCIES and each.hinders:
+            return each
+        if each.passes or each.code is Code.RUNNING_JOB or each.topic not in _OF_THE_GUEST:
+            continue
+        is_doubtful = each.impact.migration is Effect.UNKNOWN and each.doubt is Doubt.CANNOT_JUDGE
+        if each.hinders or (is_doubtful and each.topic is Topic.DEVICES):
+            obstacles.append(each)
+    return min(obstacles, key=_rank_obstacle, default=None)
+
+
+def _rank_obstacle(finding: Finding) -> tuple[bool, bool, bool, int]:
+    is_setting = finding.code in (Code.CACHE, Code.ORDER, Code.COLOCATION)
+    follows = finding.cause is not None
+    return not finding.hinders, is_setting, follows, _OF_THE_GUEST.index(finding.topic)
 
 
 def link_causes(findings: Sequence[Finding]) -> Iterator[Finding]:

@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 
-from backends.analysis.constraints import clearing_all
+from backends.doctor.advice import in_words
+from backends.doctor.causes import find_lasting_obstacle
 from backends.doctor.context import CheckContext
-from backends.model.findings import TROUBLE, Code, Finding, Fix, MigrationPath, Report, State, Topic
+from backends.model.findings import TROUBLE, Code, Finding, MigrationPath, Report, State, Topic
 from backends.model.impact import UNPROTECTED, Now, Start
 from backends.model.replace import replace
 
@@ -60,8 +61,8 @@ def weigh(context: CheckContext, findings: Iterable[Finding]) -> list[Finding]:
             weighed += _lower(context, each, State.WARNING, partial(_is_far, context, each))
         else:
             weighed.append(each)
-    lacking = Report(tuple(each for each in weighed if each.live_only and each.hinders))
-    return [_with_lacks(each, lacking) for each in weighed]
+    report = Report(tuple(weighed))
+    return [_with_lacks(each, report) for each in weighed]
 
 
 def _may_differ_by_site(finding: Finding) -> bool:
@@ -93,13 +94,23 @@ def _is_far(context: CheckContext, finding: Finding, vm: str) -> bool:
     return is_there and not _affects_migration_between(finding, tuple(favoured))
 
 
-def _with_lacks(finding: Finding, lacking: Report) -> Finding:
+def _with_lacks(finding: Finding, report: Report) -> Finding:
     """Say so if allow-migrate alone would not make a VM migrate. What only some nodes lack counts
-    too."""
-    if finding.code is not Code.NOT_ALLOWED or not lacking.affecting(finding.vm or ""):
+    too, since a standby may send the VM there."""
+    if finding.code is not Code.NOT_ALLOWED:
         return finding
-    why = f"{finding.why}. A live migration needs more than that: the VM's checklist has it (--vm)"
-    return replace(finding, why=why, code=Code.NOT_PREPARED)
+    others = report.affecting(finding.vm or "")
+    if (obstacle := find_lasting_obstacle(others)) is not None:
+        would = "would" if obstacle.hinders else "may"
+        why = f"{finding.why}. With allow-migrate alone, its migration {would} fail"
+        finding = replace(finding, why=why, fixes=(), code=Code.NOT_PREPARED)
+        if obstacle.state in TROUBLE:
+            return replace(finding, why=f"{why}: see {obstacle.topic}: {obstacle.check}")
+        return replace(finding, seen=f"{in_words(obstacle)}; besides, {finding.seen}")
+    if any(each.live_only and each.hinders for each in others):
+        why = f"{finding.why}. First mend what `vmferry doctor --vm VM` lists, or migrations fail"
+        return replace(finding, why=why, code=Code.NOT_PREPARED)
+    return finding
 
 
 def _affects_migration_between(finding: Finding, hosts: tuple[str, ...]) -> bool:
@@ -133,8 +144,6 @@ def _where_it_may_run(
     for vm, known in hosts.items():
         allowed = [n.name for n in context.cluster.nodes if n.name not in barred.get(vm, ())]
         if len(known) == 1 and len(allowed) < 2 and len(context.cluster.nodes) > 1:
-            banned = context.cluster.vm(vm)
-            clear = clearing_all(banned) if banned is not None and banned.constraints else ()
             yield Finding(
                 Topic.RESOURCE,
                 "location",
@@ -142,7 +151,6 @@ def _where_it_may_run(
                 f"it can run only on {known[0]}, because of its location constraints",
                 "it cannot be moved, and is not started again when that node is lost",
                 vm=vm,
-                fixes=Fix.of(*clear) if clear else (),
                 impact=UNPROTECTED,
                 code=Code.CONFINED,
             )

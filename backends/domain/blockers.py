@@ -21,6 +21,10 @@ _DOUBTFUL = {
     "crypto": ("devices/crypto", "a virtio crypto device"),
     "nvme": ("devices/controller[@type='nvme']", "an emulated NVMe controller"),
 }
+_NEW_TPM = (
+    "<backend type='emulator' version='2.0' persistent_state='yes'/> gives it an empty TPM: disks "
+    "that the old one unlocks then need their recovery keys"
+)
 _ASKED_FOR = frozenset({"require", "force"})
 _NO_VIRTIOFS = 9
 """Up to this major release, libvirt refuses to migrate a guest with virtiofs. Later releases leave
@@ -77,7 +81,7 @@ def _by_encryption(xml: etree._Element) -> Iterator[MigrationBlocker]:
             "encryption",
             f"its memory is encrypted for its host ({kind})",
             "QEMU refuses to migrate it",
-            "without <launchSecurity> it can be moved",
+            "without <launchSecurity> it can be moved, but its host can read its memory",
             sure=kind.startswith(("sev", "tdx")),
         )
 
@@ -89,14 +93,15 @@ def _by_disks(drives: Iterable[Disk]) -> Iterator[MigrationBlocker]:
                 "transient disk",
                 f"it has a <transient/> disk ({disk.target})",
                 "libvirt refuses to migrate it: what was written there would be lost",
-                "without <transient/> it can be moved",
+                "without <transient/> it can be moved, but needs an image of its own to write to",
             )
         if (kind := disk.format) in _FORMATS:
             yield MigrationBlocker(
                 "disk format",
                 f"it has a disk in {kind} format ({disk.target})",
                 "QEMU refuses to migrate it",
-                f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped",
+                f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped; "
+                "then give the disk that source and the type qcow2",
             )
 
 
@@ -107,14 +112,14 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
                 "tpm",
                 "it uses the TPM of its host",
                 "QEMU refuses to migrate it: the secrets in that TPM cannot leave its host",
-                "<backend type='emulator' version='2.0'/>",
+                _NEW_TPM,
             )
         elif backend.get("type") == "external":
             yield MigrationBlocker(
                 "tpm",
                 "its TPM is emulated by a process that libvirt did not start",
                 "whether its state is migrated depends on that process",
-                "<backend type='emulator' version='2.0'/>",
+                _NEW_TPM,
                 sure=False,
             )
     for directory in select(xml, "devices/filesystem"):
@@ -126,7 +131,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
                 "shared directory",
                 f"it shares a directory of its host (virtiofs {name})",
                 "it can be migrated only if libvirt and virtiofsd (1.11 or newer) support that",
-                "use a network file system inside the guest",
+                "use a network file system inside the guest, then remove the <filesystem>",
                 sure=False,
                 until_libvirt=_NO_VIRTIOFS,
             )
@@ -135,7 +140,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
                 "shared directory",
                 f"it shares a directory of its host (9p {name})",
                 "QEMU refuses to migrate it while the guest has that mounted",
-                "use a network file system inside the guest",
+                "use a network file system inside the guest, then remove the <filesystem>",
                 sure=False,
             )
     if select(xml, "devices/video/model/acceleration[@accel3d='yes']"):
@@ -143,7 +148,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
             "3D acceleration",
             "its graphics card uses the GPU of its host (accel3d)",
             "QEMU refuses to migrate it (virgl)",
-            "without accel3d='yes' it can be moved",
+            "without accel3d='yes' it can be moved, but has no 3D acceleration",
         )
     if select(xml, "devices/sound[@model='usb']"):
         yield MigrationBlocker(
@@ -167,7 +172,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
                 "shared memory",
                 f"it shares memory with others on its host ({memory.get('name', '')})",
                 "libvirt refuses to migrate it",
-                "without <shmem> it can be moved",
+                "without <shmem> it can be moved, but what uses that memory stops working",
             )
     for check, (path, name) in _DOUBTFUL.items():
         if select(xml, path):

@@ -65,7 +65,8 @@ def _explain_lack_of_candidates(cluster: Cluster) -> NoBalance:
         fix = f"{_quote_command('fix', names[0])} prepares a VM for that"
         return NoBalance(f"{some_of(names)} on {node} cannot migrate live", fix)
     if names := [vm.id for vm in fixed if vm.constraints]:
-        fix = f"{_quote_command('clear', ','.join(names))} removes them"
+        clear = _quote_command("clear", names[0])
+        fix = f"keep those that are intended; {clear} makes that VM lose its home and its bans"
         return NoBalance(f"bans or preferences keep {some_of(names)} on {node}", fix)
     return _explain_fixed(fixed[0])
 

@@ -304,7 +304,11 @@ def _why_reboot(cluster: Cluster, action: Action) -> str:
     vm = cluster.vm(action.resource)
     why = vm.live_migration.reason if vm and vm.live_migration.possible is False else None
     why = why or action.reason or "it depends on a resource that must itself stop or is missing"
-    return f"{why}: {action.resource} would be stopped and started again"
+    return describe_reboot(action.resource, why)
+
+
+def describe_reboot(vm: str, why: str) -> str:
+    return f"{why}: {vm} would be stopped and started again"
 
 
 def _describe_later_action(cluster: Cluster, action: Action) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from backends.analysis.moves.estimate import busy_text
 from backends.analysis.stops import why_migration_fails
-from backends.doctor.advice import failures, in_words
+from backends.doctor.advice import failures, in_words, why_not_live
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Code
 from backends.model.migration import Estimate
@@ -213,7 +213,7 @@ def _derive_stopped_row(
     if last.kind is ActionKind.STOP:
         return replace(row, fate=Fate.STOPS, target=None, why=why)
     if row.changes_node and vm.live_migration.possible is False:
-        why = vm.live_migration.reason or why
+        why = why_not_live(vm, first, proposal.work.facts.report) or why
     return replace(row, fate=Fate.RESTARTS, target=first.target or last.target, why=why)
 
 

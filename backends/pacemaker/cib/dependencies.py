@@ -41,6 +41,11 @@ class Dependencies(Struct, frozen=True):
 
     orders: Graph = field(default_factory=dict)
     colocations: Graph = field(default_factory=dict)
+    mandatory_orders: Graph = field(default_factory=dict)
+
+    def restarted_with(self, primitive: str) -> dict[str, bool]:
+        """What cannot stop without stopping it first."""
+        return _reachable(primitive, self.mandatory_orders)
 
     def ordered_after(self, primitive: str) -> dict[str, bool]:
         """What starts before it, and stops after it. Optional orders count too."""
@@ -56,11 +61,13 @@ class Dependencies(Struct, frozen=True):
 
 
 def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...]]) -> Dependencies:
-    orders = [
-        pair
-        for rule in root.iterfind("configuration/constraints/rsc_order")
-        for pair in _start_order(rule)
-    ]
+    orders: list[Pair] = []
+    optional: list[Pair] = []
+    for order in root.iterfind("configuration/constraints/rsc_order"):
+        if _lower(order.get("kind")) == "optional" or order.get("score") == "0":
+            optional += _start_order(order)
+        else:
+            orders += _start_order(order)
     colocations = [
         pair
         for rule in root.iterfind("configuration/constraints/rsc_colocation")
@@ -73,7 +80,9 @@ def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...
             setting = group.find(f"meta_attributes/nvpair[@name='{option}']")
             if setting is None or truth(setting.get("value")) is not False:
                 pairs += zip(chain[1:], chain, strict=False)
-    return Dependencies(_graph(orders, members), _graph(colocations, members))
+    return Dependencies(
+        _graph(orders + optional, members), _graph(colocations, members), _graph(orders, members)
+    )
 
 
 def read_ties(

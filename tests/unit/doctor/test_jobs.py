@@ -61,7 +61,9 @@ def test_a_migration_is_no_job_in_its_own_way() -> None:
 def test_the_disk_of_an_external_snapshot_is_merged_before_it_is_forgotten() -> None:
     """Otherwise the next start is from the old disk: what was written since then is lost."""
     (finding,) = judged(told(external="nightly\n"))
-    merge, forget = lines(finding)
+    price, merge, forget, update = lines(finding)
+    assert "never be reverted" in price and "vmferry fix" in update
+    assert "--shallow" in merge, "a base image may be shared"
     assert "blockcommit web1" in merge and forget.endswith(
         "snapshot-delete web1 nightly --metadata"
     )

@@ -80,3 +80,11 @@ def test_who_may_move_nowhere_loses_nothing() -> None:
     assert found(leftover_constraints.judge, context, "placement") == [
         (State.NOT_USED, None, "web1")
     ]
+
+
+def test_no_fix_removes_what_may_be_the_home_of_a_vm() -> None:
+    [home] = leftover_constraints.judge(make(vms=[(placed(PREFER), configured())]))
+    assert (home.check, home.fixes) == ("placement", ())
+    both = make(vms=[(placed(PREFER, BAN), configured())])
+    ban = only(leftover_constraints.judge, both, "leftover constraints")
+    assert lines(ban) == ["crm_resource --clear --resource web1 --node bravo"]

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network.listener import SOCKETS, listening
+from backends.doctor.checks.resource.fixes import edit_definition
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import (
     MIGRATABLE,
@@ -117,7 +118,7 @@ def judge_ports(context: CheckContext) -> Iterator[Finding]:
 
 
 def _of_move(finding: Finding, vm: VM, resource: Resource, target: str) -> Finding:
-    fixes = tuple(replace(fix, file=resource.config) for fix in finding.fixes)
+    fixes = tuple(edit_definition(resource, fix.lines[0]) for fix in finding.fixes)
     paths = (MigrationPath(target=target),)
     finding = replace(finding, node=target, vm=vm.id, fixes=fixes, paths=paths)
     options = resource.parameters.get("migrate_options", "").split()
@@ -172,7 +173,7 @@ def _of_addresses(
             yield unanswered(Topic.DEVICES, _CHECK, target, what, output, RUN_UNKNOWN)
         else:
             seen = f"its {device} listens on {address}, which is no address of that node"
-            fix = "listen on 127.0.0.1 or 0.0.0.0, or on a <listen type='network'/>"
+            fix = "listen on 127.0.0.1 (no remote access), or on a <listen type='network'/>"
             yield _wrong(_CHECK, Code.ADDRESS_MISSING, seen, fix)
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.doctor.check import Check, Recheck
+from backends.doctor.checks.resource.fixes import edit_definition
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import Release, domain, domains, libvirt_release
 from backends.domain.model import MigrationBlocker
-from backends.model.findings import Doubt, Finding, Fix, State, Topic
+from backends.model.findings import Doubt, Finding, State, Topic
 from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 from backends.model.replace import replace
 
@@ -16,10 +17,11 @@ _TOPICS = {"cpu": Topic.CPU, "transient disk": Topic.STORAGE, "disk format": Top
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
-    for vm, _ in context.vms:
+    for vm, resource in context.vms:
         if vm.node is not None and (guest := domain(context, vm.id)) is not None:
             for each in guest.blockers:
-                yield replace(_finding(each, libvirt_release(context, vm.node)), vm=vm.id)
+                finding = _finding(each, libvirt_release(context, vm.node))
+                yield replace(finding, vm=vm.id, fixes=(edit_definition(resource, each.fix),))
     yield from _judge_emulated_tpms(context)
 
 
@@ -55,7 +57,6 @@ def _finding(kept: MigrationBlocker, libvirt: Release | None) -> Finding:
         State.WRONG if wrong else State.UNKNOWN,
         kept.seen,
         kept.why,
-        fixes=(Fix((kept.fix,)),),
         impact=MIGRATION_FAILS if wrong else MIGRATION_UNKNOWN,
         doubt=Doubt.CANNOT_JUDGE,
     )

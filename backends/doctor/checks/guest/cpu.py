@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from itertools import filterfalse
 
 from backends.doctor.check import Check
+from backends.doctor.checks.resource.fixes import edit_definition
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
 from backends.domain.model import Machine
@@ -155,7 +156,7 @@ def _judge_target(
                 "a migration fails at the moment the guest resumes there",
                 target,
                 vm,
-                _FIXES,
+                _advise_baseline(context, vm),
                 impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN),
                 paths=(MigrationPath(target=target),),
             )
@@ -168,20 +169,13 @@ def _judge_target(
             )
 
 
-_FIXES = (
-    Fix(
-        (
-            "virsh hypervisor-cpu-baseline FILE, where FILE holds the output of `virsh "
-            "domcapabilities` from every node",
-        )
-    ),
-    Fix(
-        (
-            "put the <cpu mode='custom' match='exact'> that it prints into the domain's XML on "
-            "every node; it takes effect when the VM starts again",
-        )
-    ),
-)
+def _advise_baseline(context: CheckContext, vm: str) -> tuple[Fix, ...]:
+    baseline = (
+        "virsh hypervisor-cpu-baseline FILE, where FILE holds the output of `virsh "
+        "domcapabilities` from every node"
+    )
+    change = "use the <cpu> that it prints; the guest loses the features that some node lacks"
+    return Fix((baseline,)), edit_definition(context.configuration.resources[vm], change)
 
 
 def _lacking(output: ProbeResult) -> str:
@@ -201,12 +195,7 @@ def _unknown(finding: Finding, vm: str) -> Finding:
 
 
 _NEWER_QEMU = Fix(("update QEMU there to the version of the other nodes",))
-_OTHER_MACHINE = Fix(
-    (
-        "put a machine type that every node has into the domain's XML: virsh capabilities lists "
-        "them; it takes effect when the VM starts again",
-    )
-)
+_OTHER_MACHINE = "use a machine type that every node has: virsh capabilities lists them"
 
 
 def _judge_machine(
@@ -241,6 +230,7 @@ def _judge_machine(
         why = "is older than the one that runs it now" if older else "does not know it"
         if newer:
             why = "is newer, and no longer supports it"
+        resource = context.configuration.resources[vm]
         yield Finding(
             Topic.CPU,
             "machine type",
@@ -249,7 +239,7 @@ def _judge_machine(
             f"the QEMU there {why}: the migration fails",
             target,
             vm,
-            (_NEWER_QEMU if older else _OTHER_MACHINE,),
+            (_NEWER_QEMU if older else edit_definition(resource, _OTHER_MACHINE),),
             impact=CANNOT_RUN,
             paths=(MigrationPath(target=target),),
         )
@@ -285,7 +275,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             "the guest may go on using instructions that the CPU there lacks, and crash",
             target,
             vm,
-            _FIXES,
+            _advise_baseline(context, vm),
             impact=Impact(Effect.HARMS) if wrong else MIGRATION_RISKY,
             paths=(MigrationPath(target=target),),
         )

@@ -115,7 +115,8 @@ def _judge_vm(
                 _CHECK,
                 State.WRONG,
                 f"libvirt has a domain {other} of its own there, with UUID {its_uuid}",
-                f"it is not the same as {vm.id}, and libvirt refuses the migration",
+                f"it is not the same as {vm.id}, and libvirt refuses the migration. To undefine it "
+                "deletes its XML and its TPM: first make sure that nobody needs it",
                 node,
                 vm.id,
                 (Fix((shlex.join(("virsh", "-c", "qemu:///system", "undefine", other)),)),),

@@ -135,7 +135,8 @@ def _is_forbidden(kind: str, libvirt: Release | None, qemu: Release | None) -> b
 def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
     lacks = {f"link {name}": networks.describe_missing_link(name) for name in needs.links}
     for name in needs.files:
-        lacks[f"file {name}"] = Lack(f"there is no {name}", (Fix((f"ls -l {shlex.quote(name)}",)),))
+        fix = Fix((f"# install or copy {shlex.quote(name)}, as on the guest's node",))
+        lacks[f"file {name}"] = Lack(f"there is no {name}", (fix,))
     for target in filter(context.answered, context.targets(vm)) if lacks else ():
         output = context.output(target, THINGS)
         if not output.ok:

@@ -100,7 +100,9 @@ def _judge_file(context: CheckContext, vm: VM, node: str, resource: Resource) ->
             loss = _report_loss(vm, each, path, why)
             yield _expect_saving(loss) if is_saved and each.has_state else loss
     if edits := [each for each in differences if not each.lost]:
-        why = "the file takes effect at the next start: edit it if that is not intended"
+        why = (
+            "the file takes effect at the next start: edit it on all nodes if that is not intended"
+        )
         if _saves_config(resource):
             why = "the agent overwrites edits of the file, because of save_config_on_stop"
         drops_disk = any(each.is_of_disk and each.in_definition is None for each in edits)

@@ -116,7 +116,7 @@ def _judge_capabilities(
         yield _wrong(seen, f"install the same packages of QEMU{swtpm} as on {home}")
     if guest.vcpus > (limit := number(text(there, "vcpu/@max")) or guest.vcpus):
         seen = f"it has {guest.vcpus} vCPUs, and the hypervisor there allows {limit}"
-        yield _wrong(seen, f"install the same kernel and QEMU as on {home}")
+        yield _wrong(seen, f"evacuate it, install the same kernel and QEMU as on {home}, reboot")
 
 
 def _parse_capabilities(output: str) -> etree._Element | None:
@@ -158,12 +158,15 @@ def _judge_host(
     for model in features.security_models:
         if model in ours and model not in theirs:
             seen = f"it is confined by {model}, which libvirt does not use there"
-            fix = f"enable {model} there as on {home}, and check security_driver in qemu.conf"
+            fix = (
+                f"evacuate it, enable {model} as on {home}, and check security_driver in qemu.conf"
+            )
             yield _wrong(seen, fix, MIGRATION_FAILS)
     fixed_hz = number(text(there, "host/cpu/counter[@name='tsc'][@scaling='no']/@frequency"))
     if features.tsc_hz and fixed_hz and abs(features.tsc_hz / fixed_hz - 1) > _TSC_TOLERANCE:
         seen = f"its TSC runs at {features.tsc_hz} Hz, and the CPU there only at {fixed_hz} Hz"
-        yield _wrong(seen, "remove the frequency of <timer name='tsc'>, and invtsc with it")
+        fix = "remove the frequency of <timer name='tsc'>, and invtsc with it"
+        yield _wrong(seen, f"{fix}, in the VM's config file on every node; then restart the VM")
 
 
 def _wrong(seen: str, fix: str, impact: Impact = CANNOT_RUN) -> Finding:

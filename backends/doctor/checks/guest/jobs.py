@@ -166,13 +166,17 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
     names = (*held.external, *held.internal)
     count = "a snapshot" if len(names) == 1 else f"{len(names)} snapshots"
     virsh = "virsh -c qemu:///system"
-    lines = [f"{virsh} snapshot-delete {name} {shlex.quote(each)}" for each in held.internal]
+    lines = ["# the guest keeps running, but can never be reverted; let a backup end first"]
+    lines += [f"{virsh} snapshot-delete {name} {shlex.quote(each)}" for each in held.internal]
     if held.external:
-        lines.append(f"{virsh} blockcommit {name} DISK --active --pivot --wait    # each disk")
+        # Without --shallow, it would write into a base image that other guests may share.
+        commit = f"{virsh} blockcommit {name} DISK --active --shallow --pivot --wait"
+        lines.append(f"{commit}    # each disk, once for each external snapshot of it")
         lines += [
             f"{virsh} snapshot-delete {name} {shlex.quote(each)} --metadata"
             for each in held.external
         ]
+        lines.append(f"# then update its config file: vmferry fix {shlex.quote(vm.id)}")
     return Finding(
         Topic.STORAGE,
         "snapshots",

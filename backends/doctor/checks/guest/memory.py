@@ -32,7 +32,7 @@ CELLS = Probe(
     is_quick=True,
 )
 GiB = 1 << 30
-_MAKE_ROOM = Fix(("move another VM away from there first, or give this one less memory",))
+_MAKE_ROOM = Fix(("move another VM away from there first",))
 _HUGE = re.compile(r"/sys/kernel/mm/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
 _OF_CELL = re.compile(r"node(\d{1,4})/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
 
@@ -161,9 +161,10 @@ def _judge_pages(
     short = {node: seen for node in nodes if (seen := budget.describe_shortage(vm, node, placed))}
     is_bound = any(each.cells for each in budget.needs[vm])
     unknown = [n for n in nodes if is_bound and n not in short and not budget.free[n].bytes_by_cell]
-    reserve = Fix(("vm.nr_hugepages = …",), "/etc/sysctl.conf")
-    if is_bound:
-        reserve = Fix(("virsh -c qemu:///system allocpages SIZE COUNT --cellno NUMA-NODE --add",))
+    cell = " --cellno NUMA-NODE" if is_bound else ""
+    allocate = f"virsh -c qemu:///system allocpages SIZE COUNT{cell} --add"
+    price = "# other guests lose that memory; it lasts until a reboot (see vm.nr_hugepages)"
+    reserve = Fix((allocate, price))
     for node, seen in short.items():
         yield Finding(
             Topic.MEMORY,
@@ -240,7 +241,6 @@ def _judge_loss(context: CheckContext, lost: str) -> Iterator[Finding]:
             f"without {lost} there is no room for {', '.join(left_over)}",
             "they stay down, or are started on a full node",
             lost,
-            fixes=(Fix(("more memory, or fewer or smaller VMs",)),),
             concerns=tuple(left_over),
             impact=UNPROTECTED,
         )

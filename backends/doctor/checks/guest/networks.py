@@ -97,9 +97,8 @@ def _lacks_link(network: Network, links: list[str], *, is_active: bool) -> bool:
 
 
 def describe_missing_link(name: str) -> Lack:
-    return Lack(
-        f"there is no bridge or link {name}", (Fix((f"ip link show {shlex.quote(name)}",)),)
-    )
+    fix = Fix((f"# add {shlex.quote(name)} to the node's network configuration, as on the others",))
+    return Lack(f"there is no bridge or link {name}", (fix,))
 
 
 def report_lack(lack: Lack) -> Finding:
@@ -137,6 +136,8 @@ def _compare_groups(
     verb = "add" if other is None else "modify"
     update = f"net-update {shlex.quote(name)} {verb} portgroup XML-FILE --live --config"
     fix = Fix((f"{VIRSH} {update if group else f'net-edit {shlex.quote(name)}'}",))
+    if not group:
+        why += ". An edit needs a restart of the network, so evacuate that node first"
     yield Finding(Topic.DEVICES, _CHECK, state, seen, why, fixes=(fix,), impact=impact)
 
 

@@ -98,7 +98,8 @@ def _report_service(node: str, vms: tuple[str, ...]) -> Finding:
         SERVICE.name,
         State.WARNING,
         "libvirt-guests starts guests again when the node boots (ON_BOOT=start)",
-        "Pacemaker may have started them elsewhere by then, so they would run twice on one disk",
+        "Pacemaker may have started them elsewhere by then, so they would run twice on one disk. "
+        "Without the service, nothing shuts down guests that Pacemaker does not manage",
         node,
         # Without --now: stopping the unit would save or shut down all guests.
         fixes=(Fix(("systemctl disable libvirt-guests.service",)),),
@@ -115,7 +116,7 @@ def _report_save(context: CheckContext, node: str, name: str, vm: VM) -> Finding
         State.WARNING,
         f"libvirt has a managed save of {name}",
         "Pacemaker boots the guest without it, and a later `virsh start` would resume that old "
-        "memory on changed disks",
+        "memory on changed disks. Removing it loses the work that was unsaved in the guest",
         node,
         vm.id,
         (Fix((shlex.join((*VIRSH, "managedsave-remove", name)),)),),

@@ -7,11 +7,13 @@ from collections.abc import Iterator
 from backends.analysis.quorum import without_quorum
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
+from backends.model.cluster_shell import in_shell
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED, Impact, Now
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
 
+_UNSET_POLICY = "crm_attribute --type crm_config --name no-quorum-policy --delete"
 _LIMIT = "crm_attribute --type crm_config --name migration-limit --update 2"
 
 
@@ -25,7 +27,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             "maintenance",
             State.WARNING,
             "the cluster is in maintenance mode",
-            "Pacemaker moves nothing until maintenance mode ends",
+            "Pacemaker moves and recovers nothing. Ask whoever set it before you end it: "
+            "Pacemaker then acts on all that has changed, and may restart guests",
             fixes=(Fix(("crm_attribute --type crm_config --name maintenance-mode --delete",)),),
             impact=UNPROTECTED,
         )
@@ -47,13 +50,16 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             code=Code.QUORUM,
         )
     elif policy == "ignore":
+        unset = in_shell(_UNSET_POLICY, context.cluster.shell)
         yield Finding(
             Topic.RESOURCE,
             "quorum",
             State.WARNING,
             "no-quorum-policy is ignore",
-            "if the cluster splits, each half starts every VM",
-            fixes=(Fix(("crm_attribute --type crm_config --name no-quorum-policy --delete",)),),
+            "if the cluster splits, each half starts every VM. Without it, a node that loses "
+            "quorum stops its VMs: a pair first needs two_node: 1 in corosync.conf on both nodes, "
+            "or a quorum device (corosync-quorumtool -s then shows 2Node or Qdevice)",
+            fixes=(Fix((f"# only if quorum survives the loss of a node: {unset}",)),),
             impact=UNPROTECTED,
         )
     else:
@@ -76,7 +82,6 @@ def _judge_shutdown_lock(context: CheckContext) -> Iterator[Finding]:
         State.WARNING,
         f"shutdown-lock is {options['shutdown-lock']}{until}",
         "the VMs of a node that is shut down cleanly stay stopped until it is back: empty it first",
-        fixes=(Fix(("crm_attribute --type crm_config --name shutdown-lock --delete",)),),
         impact=UNPROTECTED,
     )
 

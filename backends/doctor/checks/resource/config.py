@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.doctor.causes import DEPENDENCIES
 from backends.doctor.check import Check
+from backends.doctor.checks.storage import providers
+from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import domain
 from backends.doctor.resources import Resource
 from backends.doctor.uris import TRANSPORTS, remote_uri, transport_of
 from backends.model.cluster import VM
 from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, MIGRATION_UNKNOWN, RESTARTS, UNPROTECTED
+from backends.model.text import all_of
 from backends.pacemaker.agents import ALTEEVE_SERVER
 from backends.pacemaker.releases import Release
 from backends.pacemaker.xml import truth
@@ -80,22 +85,59 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
     if resource.allow_migrate:
         seen = f"allow-migrate is {said}"
         return Finding(Topic.RESOURCE, "allow-migrate", State.OK, seen, vm=vm.id)
-    configuration = context.configuration
-    needed = map(configuration.resources.get, configuration.dependencies.ordered_after(vm.id))
-    fails_over = any(each and each.mount_point and each.on_one_node for each in needed)
+    why = "a move, a standby or a rebalancing shuts the guest down and boots it elsewhere"
+    if tie := _describe_tie(context, vm):
+        return Finding(
+            Topic.RESOURCE,
+            DEPENDENCIES,
+            State.WARNING,
+            tie,
+            f"{why}. Leave allow-migrate off: it would not change that",
+            vm=vm.id,
+            impact=RESTARTS,
+            code=Code.NOT_PREPARED,
+        )
     return Finding(
         Topic.RESOURCE,
         "allow-migrate",
         State.WARNING,
         f"allow-migrate is {said or 'not set'}",
-        "a move, a standby or a rebalancing shuts the guest down and boots it elsewhere",
+        why,
         vm=vm.id,
-        fixes=()
-        if fails_over
-        else Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "true")),
+        fixes=Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "true")),
         impact=RESTARTS,
-        code=Code.NOT_PREPARED if fails_over else Code.NOT_ALLOWED,
+        code=Code.NOT_ALLOWED,
     )
+
+
+def _describe_tie(context: CheckContext, vm: VM) -> str | None:
+    """Name a resource that the VM needs, and that has to stop when it moves. Mounts come first."""
+    guest = domain(context, vm.id)
+    paths = [disk.path for disk in guest.disks if disk.path] if guest else []
+    mounts = [providers.filesystem(context, PathInfo(path)) for path in paths]
+    companions = list(_find_companions(context, vm.id))
+    for each in (*mounts, *companions):
+        if each and each.mount_point and each.on_one_node:
+            kind = each.parameters.get("fstype", "the file system")
+            needed = f"{kind} on {each.mount_point}"
+            return f"it needs {needed}, which {each.id} mounts on one node at a time"
+    if companions:
+        return f"it depends on {all_of(each.id for each in companions)}, which cannot migrate"
+    return None
+
+
+def _find_companions(context: CheckContext, vm: str) -> Iterator[Resource]:
+    """Yield what has to start before the VM, and follows it to another node by a restart."""
+    graph = context.configuration.dependencies
+    beside = graph.colocated_with(vm)
+    for name in graph.restarted_with(vm):
+        other = context.configuration.resources.get(name)
+        if other is None or not other.on_one_node or other.allow_migrate is not False:
+            continue
+        if other.clone is not None and not beside.get(name):
+            continue  # The VM does not need the promoted instance.
+        if name in beside or vm in graph.colocated_with(name):
+            yield other
 
 
 def _judge_transport(vm: VM, resource: Resource) -> Iterator[Finding]:
@@ -192,6 +234,6 @@ CHECK = Check(
     Topic.RESOURCE,
     "configuration",
     judge,
-    in_plan=("allow-migrate", "target-role", "utilization"),
+    in_plan=("allow-migrate", DEPENDENCIES, "target-role", "utilization"),
     on_every_node=("utilization",),
 )

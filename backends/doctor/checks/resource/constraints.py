@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterator
-from functools import partial
 
 from backends.analysis.constraints import (
     clearing_all,
@@ -24,7 +23,6 @@ from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED
 from backends.model.quoting import escaped
-from backends.model.text import all_of
 from backends.pacemaker.config.nvpairs import INFINITY
 
 _HOME_SCORE = INFINITY // 2
@@ -35,16 +33,17 @@ the stickiness added it is still below INFINITY, the score of a move, which has 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, _ in context.vms:
         yield from _of_leftovers(vm)
+        yield from _of_preference(vm)
         yield from _on_purpose(vm, context.targets(vm.id))
 
 
 def _of_leftovers(vm: VM) -> Iterator[Finding]:
-    left = left_over(vm)
+    left = [each for each in left_over(vm) if each.kind is ConstraintKind.BAN]
     if not left:
         yield from _of_nodes_that_left(vm)
         return
     names = ", ".join(constraint.id for constraint in left)
-    banned = any(each.kind is ConstraintKind.BAN for each in left)
+    keeps_some = any(each not in left and not each.node_left for each in vm.constraints)
     nodes = dict.fromkeys(each.node for each in left if each.node is not None)
     some = Fix.of(*(constraint_commands.clear_move(vm.id, node) for node in nodes))
     yield Finding(
@@ -52,16 +51,31 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
         "leftover constraints",
         State.WARNING,
         f"a move or a ban left {names}",
-        "it is banned from other nodes: if its own node fails, it might not be started again"
-        if banned
-        else f"it returns to {all_of(nodes) or 'that node'} whenever it can",
+        "it is banned from other nodes: if its own node fails, it might not be started again. "
+        "Without the ban, Pacemaker may move or restart it at once: `vmferry clear VM` shows "
+        "that first",
         vm=vm.id,
-        fixes=some
-        if any(map(partial(why_on_purpose, vm), vm.constraints))
-        else Fix.of(*clearing_all(vm)),
+        fixes=some if keeps_some else Fix.of(*clearing_all(vm)),
         code=Code.LEFTOVERS,
-        impact=UNPROTECTED if banned else HARMLESS,
+        impact=UNPROTECTED,
     )
+
+
+def _of_preference(vm: VM) -> Iterator[Finding]:
+    """Many sites give a VM its home with `crm_resource --move`, so no fix removes a preference."""
+    for each in left_over(vm):
+        if each.kind is ConstraintKind.PREFER:
+            yield Finding(
+                Topic.RESOURCE,
+                "placement",
+                State.WARNING,
+                f"it returns to {each.node or 'one node'} whenever it can ({each.id})",
+                "keep that if the node is its home. If not, `vmferry clear VM` shows what would "
+                "move without it, and asks before it removes it",
+                vm=vm.id,
+                code=Code.LEFTOVERS,
+                impact=HARMLESS,
+            )
 
 
 def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from backends.doctor.causes import DEPENDENCIES
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, VMState
@@ -14,8 +15,6 @@ from backends.model.findings import Finding, MigrationPath, State, Topic
 from backends.model.impact import MIGRATION_UNKNOWN, RESTARTS
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.model.text import any_of, with_reason
-
-_CHECK = "dependencies"
 
 
 def to_ask(context: CheckContext) -> dict[str, tuple[str, ...]]:
@@ -38,7 +37,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if predictions is None:
             seen = with_reason("how its dependencies affect a move", context.not_predicted)
             yield Finding(
-                Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm, impact=MIGRATION_UNKNOWN
+                Topic.RESOURCE, DEPENDENCIES, State.UNKNOWN, seen, vm=vm, impact=MIGRATION_UNKNOWN
             )
         elif known is not None and targets:
             yield _judge_vm(known, predictions)
@@ -55,7 +54,7 @@ def _judge_vm(vm: VM, predictions: Mapping[str, Prediction]) -> Finding:
         seen = (
             f"migrates live to {', '.join(n for n in predictions if n not in unable) or 'no node'}"
         )
-        return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm.id)
+        return Finding(Topic.RESOURCE, DEPENDENCIES, State.OK, seen, vm=vm.id)
     reasons = {action.reason for action in bad.values() if action.reason}
     others = {
         other.resource
@@ -67,12 +66,10 @@ def _judge_vm(vm: VM, predictions: Mapping[str, Prediction]) -> Finding:
     beside = f", together with {', '.join(sorted(others))}" if others else ""
     return Finding(
         Topic.RESOURCE,
-        _CHECK,
+        DEPENDENCIES,
         State.WARNING,
         f"a move to {any_of(bad)} means a stop and a start{beside}{because}",
-        "it depends on a resource that must itself stop or is missing: the guest is rebooted. "
-        "To migrate it live, make that resource a clone that runs on both nodes, or remove the "
-        "dependency",
+        "it depends on a resource that must itself stop or is missing: the guest is rebooted",
         vm=vm.id,
         impact=RESTARTS,
         paths=() if len(bad) + len(unable) == len(predictions) else _to(bad),
@@ -87,4 +84,4 @@ def _own(vm: str, prediction: Prediction) -> Action | None:
     return next((action for action in prediction.moved if action.resource == vm), None)
 
 
-CHECK = Check(Topic.RESOURCE, _CHECK, judge, in_plan=("dependencies",))
+CHECK = Check(Topic.RESOURCE, DEPENDENCIES, judge, in_plan=(DEPENDENCIES,))

@@ -155,7 +155,8 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
         _CHECK,
         State.WRONG,
         f"{file} differs from the other nodes'",
-        "after its next start there, the VM is a different machine than before",
+        "after its next start there, the VM is a different machine than before. The copy "
+        "overwrites that file, so first see which of the two is right",
         node,
         vm,
         (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),

@@ -46,6 +46,7 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
         yield Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, impact=NOW_UNKNOWN)
     elif context.configuration.fences is False:
         why = "the VMs of a lost node are started a second time while they may still run there"
+        why += ". Test the devices before you turn it on: Pacemaker may fence a node at once"
         on = Fix(("crm_attribute --type crm_config --name stonith-enabled --update true",))
         yield Finding(
             Topic.RESOURCE,
@@ -90,7 +91,8 @@ def _judge_startup(context: CheckContext) -> Iterator[Finding]:
             State.WARNING,
             f"startup-fencing is {said}",
             "a node that has not been seen since the cluster started is never fenced, though VMs "
-            "may run there: they are started a second time",
+            "may run there: they are started a second time. With the default, such a node is "
+            "fenced at once",
             fixes=(Fix((off,)),),
             impact=UNPROTECTED,
         )

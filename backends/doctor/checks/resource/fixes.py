@@ -1,6 +1,8 @@
-"""Fixes that set options of an operation for one VM, whatever template the VM uses."""
+"""Fixes that change the settings of one VM, whatever template the VM uses."""
 
 from __future__ import annotations
+
+import shlex
 
 from backends.doctor.resources import ConfiguredOperation, Resource
 from backends.model.commands import op_commands, resource_commands
@@ -45,3 +47,17 @@ def set_for_migrations(
     if ids is not None:
         return set_operation(resource, "migrate_to", **{name: value})
     return Fix.of(resource_commands.set_parameter(resource.id, name, value), restarts=True)
+
+
+def delete_parameter(resource: Resource, name: str) -> Fix:
+    words = ("crm_resource", "--resource", resource.id, "--delete-parameter", name)
+    return Fix((shlex.join(words),), restarts=True)
+
+
+def edit_definition(resource: Resource, change: str) -> Fix:
+    """Describe a change of the domain's XML, with where to make it and when it takes effect."""
+    where = resource.config or "libvirt's definition"
+    restart = shlex.join(("vmferry", "restart", resource.id))
+    return Fix(
+        (change, f"# edit {where} on every node; it needs a restart of the guest: {restart}")
+    )

@@ -23,7 +23,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 _CHECK,
                 State.WARNING,
                 "it has no recurring monitor, or that is disabled",
-                "if the guest dies, Pacemaker still reports it as started, and does not restart it",
+                "if the guest dies, Pacemaker still reports it as started, and does not restart "
+                "it. With a monitor, it also restarts a guest that was shut down from inside",
                 vm=vm.id,
                 fixes=_advise(resource),
                 impact=HARMLESS,

@@ -63,8 +63,10 @@ _REBOOTS = (
     "a migration that fails or takes too long reboots the guest, unless vmferry started it "
     "(it sets on-fail=block during its own moves)",
 )
-
-
+_PRICE = (
+    "A permanent on-fail=block has a price: a guest that dies in a migration stays down, and a "
+    "blocked VM holds up its node's shutdown, until you run `vmferry abort VM`"
+)
 _HARMS_OTHERS = {
     "fence": "if that fails even once, the node is fenced, with all its guests",
     "standby": "if that fails even once, all VMs have to leave the node, live or by a restart",
@@ -157,6 +159,7 @@ def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
     if not found:
         return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
     state, why = min(found.values(), key=lambda each: each[0].rank)
+    why = f"{why}. {_PRICE}"
     fixes = _block(resource, found)
     return Finding(
         Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes, impact=MIGRATION_RISKY
@@ -183,7 +186,8 @@ def _judge_expiry(vm: str, resource: Resource) -> Iterator[Finding]:
             State.WARNING,
             f"{_EXPIRY} is {expires_s:.0f} s",
             "a failed migration stays blocked only for that long, then Pacemaker migrates or "
-            "restarts the guest; vmferry switches it off for its own moves",
+            "restarts the guest; vmferry switches it off for its own moves. With 0, every failure "
+            "of the VM counts until it is cleaned up",
             vm=vm,
             fixes=Fix.of(resource_commands.set_meta(resource.id, _EXPIRY, "0")),
             impact=MIGRATION_RISKY,

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 
 from backends.doctor.check import Check
-from backends.doctor.checks.resource.fixes import set_for_migrations
+from backends.doctor.checks.resource.fixes import delete_parameter, set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.doctor.uris import (
@@ -102,13 +102,17 @@ def _refused(resource: Resource) -> Iterator[Finding]:
             "snapshot",
             seen,
             _EVERY_ACTION,
-            *_unset(resource, "force_stop", "snapshot"),
+            delete_parameter(resource, "force_stop"),
             impact=CANNOT_RUN,
         )
     if _set(resource, "stateless") is True and not given.get("backingfile"):
         seen = "stateless is set without a backingfile"
         yield _wrong(
-            "stateless", seen, _EVERY_ACTION, *_unset(resource, "stateless"), impact=CANNOT_RUN
+            "stateless",
+            seen,
+            _EVERY_ACTION,
+            delete_parameter(resource, "stateless"),
+            impact=CANNOT_RUN,
         )
 
 
@@ -128,7 +132,7 @@ def _judge_uris(resource: Resource) -> Iterator[Finding]:
                 "the RAM can only be sent over tcp, rdma or unix: libvirt refuses the migration at "
                 "once; how the libvirt daemons connect is set with migration_transport or remoteuri"
             )
-            yield _wrong("migrateuri", seen, why, Fix(("migrateuri=tcp://%n",)))
+            yield _wrong("migrateuri", seen, why, Fix(("migrateuri=tcp://%n",), restarts=True))
     for name, said in (("migrateuri", uri), ("remoteuri", given.get("remoteuri"))):
         if said and "%n" not in said and scheme_of(said) != "unix":
             yield Finding(
@@ -142,7 +146,9 @@ def _judge_uris(resource: Resource) -> Iterator[Finding]:
     port = given.get("migrateport", "")
     if port and picks_port(resource) and not _DECIMAL.fullmatch(port):
         why = "the RAM cannot be sent to this port: libvirt refuses the migration"
-        yield _wrong("migrateport", f"migrateport is {port}", why, *_unset(resource, "migrateport"))
+        yield _wrong(
+            "migrateport", f"migrateport is {port}", why, delete_parameter(resource, "migrateport")
+        )
 
 
 def _user(resource: Resource) -> Iterator[Finding]:
@@ -175,7 +181,12 @@ def _hypervisor(context: CheckContext, resource: Resource) -> Iterator[Finding]:
         yield _wrong("hypervisor", f"hypervisor is {uri}", why)
     elif not resource.parameters.get("remoteuri") and not makes_remote(resource):
         why = "the agent cannot derive another host's URI from it: it would migrate to itself"
-        yield _wrong("hypervisor", f"hypervisor is {uri}", why, Fix((f"hypervisor={LOCAL_QEMU}",)))
+        yield _wrong(
+            "hypervisor",
+            f"hypervisor is {uri}",
+            why,
+            Fix((f"hypervisor={LOCAL_QEMU}",), restarts=True),
+        )
     elif kind != driver(hypervisor_of(context)):
         why = (
             f"the nodes are queried through {hypervisor_of(context)}: nothing is known about its "
@@ -207,16 +218,10 @@ def _no_csync2(context: CheckContext, node: str) -> Finding:
         "sync_config_on_stop is set, and csync2 is not installed",
         "every action of the agent there ends with 'not installed'",
         node,
-        fixes=(Fix(("install csync2 there, or unset sync_config_on_stop",)),),
+        fixes=(Fix(("install csync2 there, or unset sync_config_on_stop (restarts the VM)",)),),
         concerns=vms,
         impact=CANNOT_RUN,
     )
-
-
-def _unset(resource: Resource, *names: str) -> tuple[Fix, ...]:
-    """One fix for each parameter, which deletes it. The operator has to choose one."""
-    lines = (f"crm_resource --resource {resource.id} --delete-parameter {name}" for name in names)
-    return tuple(Fix((line,), restarts=True) for line in lines)
 
 
 def _wrong(

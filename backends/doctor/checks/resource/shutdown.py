@@ -7,11 +7,10 @@ a parameter `shutdown_mode`, but its code reads `CRM_shutdown_mode`.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 
 from backends.doctor.check import Check
-from backends.doctor.checks.resource.fixes import set_operation
+from backends.doctor.checks.resource.fixes import delete_parameter, set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.model.commands import resource_commands
@@ -46,8 +45,9 @@ def _judge_stop(resource: Resource) -> Iterator[Finding]:
             "force_stop",
             State.WARNING,
             "force_stop is set: every stop cuts its power",
-            "the guest cannot shut down, and loses any data not yet written to disk",
-            fixes=(_delete(resource, "force_stop"),),
+            "the guest cannot shut down, and loses any data not yet written to disk. That also "
+            "goes for the restart that this fix causes",
+            fixes=(delete_parameter(resource, "force_stop"),),
             impact=UNCLEAN_STOP,
         )
     elif resource.parameters.get("snapshot"):
@@ -81,7 +81,7 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
             State.WARNING,
             f"CRM_shutdown_mode is {said}: virsh knows only {', '.join(_MODES)}",
             "virsh refuses to shut the guest down: a stop cuts its power instead",
-            fixes=(_delete(resource, "CRM_shutdown_mode"),),
+            fixes=(delete_parameter(resource, "CRM_shutdown_mode"),),
             impact=UNCLEAN_STOP,
         )
     elif ignored and not said:
@@ -96,14 +96,9 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
             "that ignores both has its power cut",
             fixes=Fix.of(instead, restarts=True)
             if named
-            else (_delete(resource, "shutdown_mode"),),
+            else (delete_parameter(resource, "shutdown_mode"),),
             impact=UNCLEAN_STOP,
         )
-
-
-def _delete(resource: Resource, name: str) -> Fix:
-    words = ("crm_resource", "--resource", resource.id, "--delete-parameter", name)
-    return Fix((shlex.join(words),), restarts=True)
 
 
 CHECK = Check(Topic.RESOURCE, "shutdown", judge)

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from backends.doctor.advice import adjust_verdict, age_in_words, in_words, why_data_is_lost
+from backends.doctor.advice import (
+    adjust_verdict,
+    age_in_words,
+    in_words,
+    why_data_is_lost,
+    why_not_live,
+)
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
@@ -86,6 +92,10 @@ def _adjust_standby(
         return replace(
             leaving, by_standby=Outcome.STAY, standby_target=None, why=why, loses_data=True
         )
+    vm = cluster.vm(leaving.vm)
+    is_restarted = leaving.by_standby is Outcome.REBOOT and not leaving.is_elsewhere
+    if is_restarted and vm is not None and vm.live_migration.possible is False:
+        return replace(leaving, why=why_not_live(vm, action, report) or leaving.why)
     if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
         return leaving
     verdict = _find_failing_verdict(cluster, leaving, node, leaving.standby_target, report)

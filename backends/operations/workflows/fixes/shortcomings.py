@@ -218,7 +218,8 @@ def _describe_remaining(report: Report, left: Iterable[Finding]) -> Iterator[Rem
     for group in group_findings(each for each in left if each.hinders or _is_warning_of_vm(each)):
         lines, more = first_fix_lines(report, group, _MOST_ADVICE)
         if group[0].hinders:
-            yield Remark(f"left to you: {in_words(group[0])}", Level.CAUTION)
+            label = "left to you" if lines else "the doctor"
+            yield Remark(f"{label}: {in_words(group[0])}; {group[0].why}", Level.CAUTION)
         else:
             for each in {each.seen: each for each in group}.values():
                 yield Remark(f"the doctor: {in_words(each)}; {each.why}", Level.CAUTION)
