@@ -101,7 +101,7 @@ async def test_resumed_clear_keeps_and_names_newer_ban(backend, journal, is_old)
 
 
 async def test_doctors_fix_keeps_ban_set_after_its_plan(backend, journal):
-    await move_by_hand(backend)
+    await ban_by_hand(backend, node="bravo")
     fixes = vm_fixes(await examine(backend), "web1")
     proposal = await propose_fixes(Context(backend, journal), fixes)
     await ban_by_hand(backend)
