@@ -33,9 +33,8 @@ WATCH_UPS = """cd /etc/nut
 echo MODE=netclient >nut.conf
 echo 'MONITOR rack@alpha 1 node test secondary' >>upsmon.conf"""
 CONFINE_NUT = r"""mkdir -p /etc/systemd/system/nut-monitor.service.d
-printf '[Service]\nProtectHome=yes\n' >/etc/systemd/system/nut-monitor.service.d/home.conf
-systemctl daemon-reload"""
-"""As on openSUSE. It hides root's SSH key from the hook."""
+printf '[Service]\nProtectHome=yes\n' >/etc/systemd/system/nut-monitor.service.d/home.conf"""
+"""As on openSUSE. It hides root's SSH key from the hook. The guide's `enable` loads it."""
 FAIL_MAINS = "upsrw -s ups.status=OB -u node -p test rack@alpha"
 """The driver forgets this when its node goes off, so the mains are back at the next boot."""
 LOG = "journalctl --no-hostname -t vmferry -t nut-monitor -t upssched"
