@@ -91,7 +91,7 @@ async def test_a_node_is_emptied_and_taken_back(table: Table, backend: Simulated
     answer = proposal.typed or proposal.enter
     assert answer is not None
     answer.then()
-    assert "wait until that ends" in (table.queue.objection() or ""), "no other move may begin"
+    assert "is evacuating bravo" in (table.queue.objection() or ""), "no other move may begin"
     for vm in cluster.vms:
         may_change = table.queue.objection_to_change([vm.id]) is None
         assert may_change == (vm.node != node.node)
