@@ -231,3 +231,16 @@ def test_node_that_does_not_return_is_fenced_before_any_vm_starts_and_rejoins_la
 
         ups.restore_power("charlie")
         ups.assert_all_is_back(moved=["app1"], fenced=["charlie"])
+
+
+@pytest.mark.variant
+def test_node_with_corosync_but_no_pacemaker_keeps_no_vm_off() -> None:
+    with behind_ups((DB, APP)) as ups:
+        ups.remember()
+        ups.sh("alpha", "systemctl stop pacemaker; systemctl disable pacemaker")
+        ups.run_down()
+
+        ups.restore_power()
+        ups.assert_guests_are_back()
+        assert not power.list_fenced(ups.lab)
+        assert power.list_enabled(ups.lab, "alpha") == ["corosync"]
