@@ -4,7 +4,7 @@ starts fast."""
 from __future__ import annotations
 
 from importlib import import_module
-from itertools import chain, takewhile
+from itertools import takewhile
 from typing import Any
 
 import click
@@ -19,35 +19,64 @@ from tui.cli.session import Session
 from tui.cli.suggestions import intended_command, is_known_host, suggest
 
 SECTIONS = {
-    "Commands that change nothing": (
-        *("status", "resources", "watch", "since", "why", "logs"),
-        *("report", "preview", "doctor", "audit", "check"),
-    ),
-    "Commands that change a VM": (
-        *("move", "migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
-        *("clear", "cleanup", "refresh", "manage", "unmanage", "fix", "adopt", "release"),
-    ),
-    "Commands that change a node": (
-        "evacuate",
-        "unstandby",
-        "failback",
-        "fence-test",
-        "confirm-fencing",
-    ),
-    "Commands that change the cluster": (
-        "balance",
-        "rolling-reboot",
-        "shutdown-cluster",
-        "start-cluster",
-        "maintenance",
-        "undo",
-    ),
-    "Other commands": ("console", "demo", "completion"),
+    "Commands that change nothing": {
+        "status": "Show nodes, VMs and migrations.",
+        "resources": "Print all resources and what they depend on.",
+        "watch": "Print a line for each event.",
+        "since": "List what happened, most serious first.",
+        "why": "Explain the state of a VM or node.",
+        "logs": "Show the merged logs of all nodes.",
+        "report": "Write a report for a ticket.",
+        "preview": "Show what moving a VM would do.",
+        "doctor": "Check whether VMs can migrate live.",
+        "audit": "Check whether the cluster survives the failure of a node.",
+        "check": "Judge the cluster for Nagios, Icinga or Checkmk.",
+    },
+    "Commands that change a VM": {
+        "move": "Move one VM or several to a node.",
+        "migrate": "Move a VM to a node.",
+        "abort": "End a migration; the guest keeps running.",
+        "start": "Start a VM that was shut down.",
+        "stop": "Shut a VM down, and keep it stopped.",
+        "restart": "Reboot a VM: shut it down and start it again.",
+        "ban": "Ban a VM from a node, or lift the ban.",
+        "prefer": "Make a VM prefer a node, or lift the preference.",
+        "clear": "Remove constraints left behind by moves.",
+        "cleanup": "Clean up the failures of a VM or another resource.",
+        "refresh": "Have Pacemaker check again where a VM runs.",
+        "manage": "Let Pacemaker manage a VM again.",
+        "unmanage": "Keep Pacemaker from starting, stopping or moving a VM.",
+        "fix": "Make a VM fit to migrate live, without a restart.",
+        "adopt": "Put a libvirt domain under Pacemaker while it runs.",
+        "release": "Take a VM out of Pacemaker; it keeps running.",
+    },
+    "Commands that change a node": {
+        "evacuate": "Move all VMs away from a node.",
+        "unstandby": "End the standby of a node, so that it runs VMs again.",
+        "failback": "Move VMs back after a failover or an evacuation.",
+        "fence-test": "Prove that the fence device cuts the power to an empty node.",
+        "confirm-fencing": "Confirm that a node is off, after its fencing failed.",
+    },
+    "Commands that change the cluster": {
+        "balance": "Even out the memory use of the nodes.",
+        "rolling-reboot": "Reboot the nodes one by one while their VMs keep running.",
+        "shutdown-cluster": "Stop all guests and storage, as before a power cut.",
+        "start-cluster": "Start the cluster again, with the VMs that ran before.",
+        "maintenance": "Start or end maintenance mode of a VM, a node or the cluster.",
+        "undo": "Undo the last thing that vmferry did.",
+    },
+    "Other commands": {
+        "console": "Open the serial console of a VM.",
+        "demo": "Try the board, or any command, on a simulated cluster.",
+        "completion": "Print the script for shell completion.",
+    },
 }
 """The commands as the help lists them. Each is a module of `tui.cli.commands` with a function of
-the same name."""
+the same name. The summaries are here so that the help need not import those modules."""
 
-COMMANDS = tuple(chain.from_iterable(SECTIONS.values()))
+_SUMMARIES = {name: summary for section in SECTIONS.values() for name, summary in section.items()}
+
+COMMANDS = tuple(_SUMMARIES)
 
 UNLISTED = frozenset({"migrate", "preview"})
 """Commands that only the manual lists, because a newer one does the same."""
@@ -88,6 +117,7 @@ class Group(Command, click.Group):
             return None
         name = cmd_name.replace("-", "_")
         command: click.Command = getattr(import_module(f"tui.cli.commands.{name}"), name)
+        command.short_help = _SUMMARIES[cmd_name]
         return command
 
     def resolve_command(
@@ -139,14 +169,10 @@ class Group(Command, click.Group):
             return ExitCode.INTERRUPTED
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        for title, names in SECTIONS.items():
-            commands = [
-                (name, self.get_command(ctx, name)) for name in names if name not in UNLISTED
-            ]
+        for title, section in SECTIONS.items():
+            rows = [(name, summary) for name, summary in section.items() if name not in UNLISTED]
             with formatter.section(title):
-                formatter.write_dl(
-                    [(name, each.short_help or "") for name, each in commands if each]
-                )
+                formatter.write_dl(rows)
         super().format_options(ctx, formatter)
 
 

@@ -224,6 +224,11 @@ def loaded(program: str, modules: set[str]) -> str:
     return ended.stdout.splitlines()[-1]
 
 
+def test_the_help_loads_no_command() -> None:
+    program = "from tui.cli.entry import run_command_line; run_command_line(['--help'], None)"
+    assert loaded(program, {"tui.cli.commands", "backends.operations", "lxml", "textual"}) == "[]"
+
+
 def test_status_loads_no_screen_and_no_ssh() -> None:
     program = (
         "from tui.cli.entry import run_command_line; "

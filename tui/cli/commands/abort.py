@@ -32,7 +32,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="End a migration; the guest keeps running.",
     examples={
         "vmferry abort web1": "End the migration of web1; it keeps running where it is",
     },

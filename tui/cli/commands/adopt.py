@@ -36,7 +36,6 @@ def _parse_timeouts(
 
 @click.command(
     cls=Command,
-    short_help="Put a libvirt domain under Pacemaker while it runs.",
     examples={
         "vmferry adopt wiki --dry-run": "Show the resource that wiki would get",
         "vmferry adopt wiki --like web1": "Adopt it with the settings of web1; asks first",

@@ -27,7 +27,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Check whether the cluster survives the failure of a node.",
     examples={
         "vmferry audit alpha": "Simulate the failure of each node",
         "vmferry audit --pairs": "Also simulate the failure of any two nodes at once",

@@ -16,7 +16,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Even out the memory use of the nodes.",
     examples={
         "vmferry balance --dry-run": "Show which VMs would move, and change nothing",
         "vmferry balance --yes": "Move them without asking",

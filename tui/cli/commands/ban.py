@@ -17,7 +17,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Ban a VM from a node, or lift the ban.",
     examples={
         "vmferry ban web1 alpha --for 2h": "web1 leaves alpha, and may return in two hours",
         "vmferry ban web1 alpha --lift": "web1 may run on alpha again",

@@ -23,7 +23,6 @@ from tui.session.facts import collect_facts, with_moves
 
 @click.command(
     cls=Command,
-    short_help="Judge the cluster for Nagios, Icinga or Checkmk.",
     examples={
         "vmferry check alpha bravo": "One line; bravo is asked if alpha does not answer",
         "vmferry check --all": "A line for each cluster of the configuration, the worst first",

@@ -15,7 +15,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Clean up the failures of a VM or another resource.",
     examples={"vmferry cleanup web1": "Let Pacemaker try web1 again where it has failed"},
 )
 @click.argument("name", metavar="NAME[,NAME...]", shell_complete=lists_of_vms())

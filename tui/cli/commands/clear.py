@@ -30,7 +30,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Remove constraints left behind by moves.",
     examples={
         "vmferry clear web1": "Let Pacemaker place web1 freely again",
     },

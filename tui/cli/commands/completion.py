@@ -16,7 +16,6 @@ class CompletionCommand(Command):
 
 @click.command(
     cls=CompletionCommand,
-    short_help="Print the script for shell completion.",
     examples={
         'eval "$(vmferry completion bash)"': "In ~/.bashrc",
         'eval "$(vmferry completion zsh)"': "In ~/.zshrc, after compinit",

@@ -16,7 +16,6 @@ from tui.cli.session import Session
 @click.command(
     "confirm-fencing",
     cls=Command,
-    short_help="Confirm that a node is off, after its fencing failed.",
     examples={"vmferry confirm-fencing alpha": "alpha is definitely off: start its VMs"},
 )
 @click.argument("node", shell_complete=names_of("nodes"))

@@ -16,7 +16,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Open the serial console of a VM.",
     examples={"vmferry console web1": "Show what web1 writes, on whichever node it runs"},
 )
 @click.argument("vm", shell_complete=names_of("vms"))

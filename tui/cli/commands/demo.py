@@ -105,7 +105,6 @@ class DemoCommand(Command, click.Group):
     cls=DemoCommand,
     invoke_without_command=True,
     subcommand_metavar="[COMMAND]",
-    short_help="Try the board, or any command, on a simulated cluster.",
     examples={
         "vmferry demo": "Four nodes and 24 VMs",
         "vmferry demo --tour": "Watch a move, a refused reboot and an evacuation",

@@ -44,7 +44,6 @@ _WIDEST = max(len(state.value) for state in State)
 
 @click.command(
     cls=Command,
-    short_help="Check whether VMs can migrate live.",
     examples={
         "vmferry doctor alpha": "The whole cluster",
         "vmferry doctor --vm web1": "All checks for one VM",

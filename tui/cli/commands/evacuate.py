@@ -37,7 +37,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Move all VMs away from a node.",
     examples={
         "vmferry evacuate alpha --dry-run": "Show where each VM would go, and change nothing",
         "vmferry evacuate alpha --yes": "Empty alpha; the last line warns if it has to stay up",

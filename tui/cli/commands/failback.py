@@ -29,7 +29,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Move VMs back after a failover or an evacuation.",
     examples={
         "vmferry failback alpha --dry-run": "Show which VMs would return to alpha",
         "vmferry failback alpha": "Move them back; asks first",

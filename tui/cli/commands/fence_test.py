@@ -20,7 +20,6 @@ from tui.cli.session import Session
 @click.command(
     "fence-test",
     cls=Command,
-    short_help="Prove that the fence device cuts the power to an empty node.",
     examples={
         "vmferry evacuate alpha && vmferry fence-test alpha": "Empty alpha, then cut its power",
     },

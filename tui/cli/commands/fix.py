@@ -28,7 +28,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Make a VM fit to migrate live, without a restart.",
     examples={
         "vmferry fix web1 --dry-run": "Show what web1 lacks",
         "vmferry fix web1": "Set it; asks first",

@@ -38,7 +38,6 @@ _LEVELS = [level.word for level in Level]
 
 @click.command(
     cls=TimedCommand,
-    short_help="Show the merged logs of all nodes.",
     examples={
         "vmferry logs --host alpha --follow": "Follow the logs of all nodes in alpha's cluster",
         "vmferry logs bravo --vm web1 --since 02:10 --until 02:20": "What bravo logged about a VM",

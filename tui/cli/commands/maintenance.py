@@ -23,7 +23,6 @@ _KINDS = {
 
 @click.command(
     cls=Command,
-    short_help="Start or end maintenance mode of a VM, a node or the cluster.",
     examples={
         "vmferry maintenance web1": "Pacemaker leaves web1 alone",
         "vmferry maintenance alpha --end": "Pacemaker monitors alpha again",

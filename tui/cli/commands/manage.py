@@ -8,7 +8,6 @@ from tui.cli.runner.change import vm_command
 manage = vm_command(
     "manage",
     ChangeKind.MANAGE,
-    "Let Pacemaker manage a VM again.",
     """Undo `unmanage`: Pacemaker starts, stops and moves VM again.
 
     Shows what Pacemaker would do at once, and asks first.

@@ -38,7 +38,6 @@ _SEVERAL = "separate several VMs with commas"
 
 @click.command(
     cls=Command,
-    short_help="Move a VM to a node.",
     examples={
         "vmferry migrate web1 bravo --dry-run": "Show the plan, and change nothing",
         "vmferry migrate web1 bravo": "Move web1 to bravo; asks first",

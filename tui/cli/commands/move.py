@@ -27,7 +27,6 @@ def _require_vms(
 
 @click.command(
     cls=Command,
-    short_help="Move one VM or several to a node.",
     examples={
         "vmferry move web1 bravo": "Move web1 to bravo; asks first",
         "vmferry move web1,dns1 bravo --host alpha": "Move both, in the cluster of alpha",

@@ -17,7 +17,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Make a VM prefer a node, or lift the preference.",
     examples={
         "vmferry prefer web1 bravo --for 2h": "web1 runs on bravo for two hours, if it can",
         "vmferry prefer web1 bravo --lift": "Let Pacemaker place web1 freely again",

@@ -21,7 +21,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Show what moving a VM would do.",
     examples={
         "vmferry preview web1 bravo": "Whether web1 would move to bravo without a reboot",
     },

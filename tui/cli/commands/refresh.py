@@ -8,7 +8,6 @@ from tui.cli.runner.change import vm_command
 refresh = vm_command(
     "refresh",
     ChangeKind.REFRESH,
-    "Have Pacemaker check again where a VM runs.",
     """Have Pacemaker forget the operation history and the failures of VM, or of another resource,
     and probe it on all nodes.
 

@@ -21,7 +21,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Take a VM out of Pacemaker; it keeps running.",
     examples={
         "vmferry release web1 --dry-run": "Show what depends on web1, and what would go",
         "vmferry release web1": "Leave web1 to libvirt; asks first",

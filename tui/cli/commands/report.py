@@ -43,7 +43,6 @@ MOST_EXPLANATIONS = 5
 
 @click.command(
     cls=Command,
-    short_help="Write a report for a ticket.",
     examples={
         "vmferry report incident.md --since -3h": "The last three hours, for a ticket",
     },

@@ -28,7 +28,6 @@ _TONES = {
 
 @click.command(
     cls=Command,
-    short_help="Print all resources and what they depend on.",
     examples={
         "vmferry resources alpha": "Print groups, clones, VMs and fence devices as a tree",
         "vmferry resources --json | jq '.options'": "The cluster options that were changed",

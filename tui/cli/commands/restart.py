@@ -8,7 +8,6 @@ from tui.cli.runner.change import vm_command
 restart = vm_command(
     "restart",
     ChangeKind.RESTART,
-    "Reboot a VM: shut it down and start it again.",
     """Shut VM down, and start it again. This reboots its guest.
 
     Shows which other guests would be stopped because they depend on it, and asks first. VM may

@@ -80,7 +80,6 @@ class _RebootOptions(Struct, frozen=True):
 @click.command(
     "rolling-reboot",
     cls=Command,
-    short_help="Reboot the nodes one by one while their VMs keep running.",
     examples={
         "vmferry rolling-reboot --dry-run": "Show the order, and which VM goes where",
         "vmferry rolling-reboot bravo charlie": "Reboot two nodes, the DC last",

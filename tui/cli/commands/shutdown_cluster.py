@@ -33,7 +33,6 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
 @click.command(
     "shutdown-cluster",
     cls=Command,
-    short_help="Stop all guests and storage, as before a power cut.",
     examples={
         "vmferry shutdown-cluster --dry-run": "Show what would stop, and what is in the way",
         "vmferry shutdown-cluster --within 5m --yes": "Power everything off, as from a UPS",

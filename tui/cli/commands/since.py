@@ -39,7 +39,6 @@ TONE = {
 
 @click.command(
     cls=TimedCommand,
-    short_help="List what happened, most serious first.",
     examples={
         "vmferry since": "The last 12 hours",
         "vmferry since 'yesterday 21:40' alpha --all": "Every event since yesterday evening",

@@ -8,7 +8,6 @@ from tui.cli.runner.change import vm_command
 start = vm_command(
     "start",
     ChangeKind.START,
-    "Start a VM that was shut down.",
     """Start VM or another resource, and wait until it runs.
 
     Removes the target role that keeps it stopped. Shows what else Pacemaker would do, and asks

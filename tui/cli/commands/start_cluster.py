@@ -28,7 +28,6 @@ _INTERRUPTED = "interrupted: repeat the command to continue"
 @click.command(
     "start-cluster",
     cls=Command,
-    short_help="Start the cluster again, with the VMs that ran before.",
     examples={
         "vmferry start-cluster": "Wait for nodes and storage, then start the VMs",
         "vmferry start-cluster --without charlie": "Start although charlie does not boot",

@@ -51,7 +51,6 @@ _MOVES = {MobilityKind.UNKNOWN: "not checked", MobilityKind.STAYS: UNKNOWN}
 
 @click.command(
     cls=Command,
-    short_help="Show nodes, VMs and migrations.",
     examples={
         "vmferry status alpha": "The cluster that alpha belongs to",
         """vmferry status --json | jq '.vms[] | select(.state == "failed") | .id'""": "Failed VMs",

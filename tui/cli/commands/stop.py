@@ -15,7 +15,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    short_help="Shut a VM down, and keep it stopped.",
     examples={
         "vmferry stop web1": "Shut web1 down",
         "vmferry stop web1,web2 alpha": "Shut both down, in the cluster of alpha",

@@ -35,7 +35,6 @@ _NONE = "you have changed nothing on this cluster with vmferry yet"
 
 @click.command(
     cls=Command,
-    short_help="Undo the last thing that vmferry did.",
     examples={
         "vmferry undo --list": "Show the last actions, and how to undo each of them",
         "vmferry undo": "Undo the last one; asks first",

@@ -8,7 +8,6 @@ from tui.cli.runner.change import vm_command
 unmanage = vm_command(
     "unmanage",
     ChangeKind.UNMANAGE,
-    "Keep Pacemaker from starting, stopping or moving a VM.",
     """Set is-managed=false on VM. Pacemaker still monitors it and reports failures.
 
     Use `maintenance` if it should not be monitored either.

@@ -25,7 +25,6 @@ from tui.cli.session import Session
 
 @click.command(
     cls=CliCommand,
-    short_help="End the standby of a node, so that it runs VMs again.",
     examples={
         "vmferry unstandby alpha --dry-run": "Show which VMs would come back by themselves",
         "vmferry unstandby alpha": "Use alpha again after its maintenance",

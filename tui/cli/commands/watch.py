@@ -40,7 +40,6 @@ _TONE = {
 
 @click.command(
     cls=Command,
-    short_help="Print a line for each event.",
     examples={
         "vmferry watch alpha": "What happens in alpha's cluster, as it happens",
     },

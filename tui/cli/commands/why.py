@@ -56,7 +56,6 @@ _ROWS_OF_ERROR = 2
 
 @click.command(
     cls=TimedCommand,
-    short_help="Explain the state of a VM or node.",
     examples={
         "vmferry why web1": "Why web1 is where it is, and what happened to it",
         "vmferry why web1 --at 02:13": "What happened to it at 02:13",

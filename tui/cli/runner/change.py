@@ -45,7 +45,7 @@ takes_consent = takes_change_options(
 
 
 def vm_command(
-    name: str, kind: ChangeKind, summary: str, text: str, examples: Mapping[str, str]
+    name: str, kind: ChangeKind, text: str, examples: Mapping[str, str]
 ) -> click.Command:
     """A command that makes this change to the VM that it is given. `text`: its help."""
 
@@ -59,7 +59,7 @@ def vm_command(
         )
 
     callback.__doc__ = text
-    make = click.command(name, cls=Command, short_help=summary, examples=examples)
+    make = click.command(name, cls=Command, examples=examples)
     return make(VMS(takes_consent(callback)))
 
 
