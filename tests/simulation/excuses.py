@@ -48,21 +48,21 @@ class Reason(StrEnum):
 class Limit(StrEnum):
     """The known limits of vmferry. docs/safety.md states each in these words."""
 
-    RACE = "An event just before a command is not seen"
-    UNSUPERVISED = "A vmferry that has ended guards nothing"
-    STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
-    STALE_START = "A guest that died with its newest data starts on older data"
+    UNSUPERVISED = "Nothing watches over a migration once vmferry has exited"
+    PIN = "A constraint can stay after a failure"
+    FAILED_MOVE = "A recovery removes the constraint of the failed move"
     TIED_MIGRATION = "A failed migration can stop a VM that moves along"
     STANDBY = "A standby does not wait for a failed migration"
-    ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
-    HARMFUL_START = "A dead guest stays down if its start would do harm"
-    FAILED_MOVE = "A recovery removes the constraint of the failed move"
-    PIN = "A constraint can stay after a failure"
-    FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
+    FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNPREPARED_BOOT = "A shutdown that is cut short leaves the next boot to Pacemaker"
     MISSED_SHUTDOWN = "A node that missed the shutdown can fence another at the start"
     FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
+    ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
+    HARMFUL_START = "A dead guest stays down if its start would do harm"
+    STALE_START = "A guest that died with its newest data starts on older data"
+    RACE = "An event just before a command is not seen"
+    STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
 
 
 @dataclass(eq=False)
