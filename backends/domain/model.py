@@ -175,7 +175,6 @@ class Domain(Struct, frozen=True):
     xml: str = ""
     is_running: bool = False
     memory_bytes: int | None = None
-    current_memory_bytes: int | None = None
     vcpus: int = 1
     current_vcpus: int = 1
     machine: Machine = Machine()

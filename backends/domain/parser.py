@@ -82,7 +82,6 @@ def parse_domain(xml: str | None) -> Domain | None:
         is_running=root.get("id", "-1") != "-1",
         xml=xml or "",
         memory_bytes=memory_bytes,
-        current_memory_bytes=_read_size(root, "currentMemory") or memory_bytes,
         vcpus=vcpus,
         current_vcpus=number(text(root, "vcpu/@current")) or vcpus,
         machine=_read_machine(root),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from operator import attrgetter
 
 from msgspec import Struct
@@ -125,7 +125,6 @@ class FoldedLine:
 
     line: LogLine
     times: int = 1
-    last_at: float = field(default=0.0)
 
     @property
     def ending(self) -> str:
@@ -147,9 +146,8 @@ def fold(lines: Iterable[LogLine]) -> Sequence[FoldedLine]:
         before = last.get(sender)
         if before is not None and before[0] == text:
             before[1].times += 1
-            before[1].last_at = line.at
         else:
-            entry = FoldedLine(line, last_at=line.at)
+            entry = FoldedLine(line)
             folded.append(entry)
             last[sender] = text, entry
     return folded

@@ -198,9 +198,9 @@ def numbered(texts: Iterable[str]) -> Iterator[Line]:
         yield Line(styled(text), styled(str(number), Tone.MUTED))
 
 
-def verdict_line(kind: VerdictKind, what: str = "") -> Line:
+def verdict_line(kind: VerdictKind) -> Line:
     glyph, tone, _ = MEANINGS[kind]
-    return Line(styled(f"{glyph} {kind.value} {what}".rstrip(), tone).stylize("bold"))
+    return Line(styled(f"{glyph} {kind.value}", tone).stylize("bold"))
 
 
 def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:

@@ -25,8 +25,8 @@ KEPT = 1000
 class EventLog:
     """The newest events. It counts the dropped ones, so that each event keeps its number."""
 
-    def __init__(self, keep: int = KEPT) -> None:
-        self._events: deque[Event] = deque(maxlen=keep)
+    def __init__(self) -> None:
+        self._events: deque[Event] = deque(maxlen=KEPT)
         self._count = 0
 
     def add(self, events: Iterable[Event]) -> None:

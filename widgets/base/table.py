@@ -71,14 +71,8 @@ class KeyedTable(DataTable[Text]):
     ]  # fmt: skip
     COMPONENT_CLASSES: ClassVar[set[str]] = {f"keyed-table--{tone.value}" for tone in Tone}
 
-    def __init__(
-        self,
-        *columns: str,
-        follow: bool = False,
-        lines: int | None = None,
-        id: str | None = None,  # noqa: A002
-    ) -> None:
-        super().__init__(cursor_type="row", zebra_stripes=False, id=id)
+    def __init__(self, *columns: str, follow: bool = False, lines: int | None = None) -> None:
+        super().__init__(cursor_type="row", zebra_stripes=False)
         self._columns = columns
         self._follow = follow
         self._most_lines = lines

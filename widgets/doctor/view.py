@@ -97,13 +97,8 @@ class DoctorView(Vertical):
 
         reason: str
 
-    def __init__(
-        self,
-        clock: Callable[[], float] = time.time,
-        *,
-        id: str | None = None,  # noqa: A002
-    ) -> None:
-        super().__init__(id=id)
+    def __init__(self, clock: Callable[[], float] = time.time) -> None:
+        super().__init__()
         self._clock = clock
         self._found = Examination()
         self._mobilities: Mapping[str, Mobility] = {}

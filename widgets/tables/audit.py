@@ -16,8 +16,8 @@ _TONES = {Fate.STARTED: Tone.OK, Fate.MOVED: Tone.OK, Fate.RESTARTED: Tone.WARN}
 class LossTable(KeyedTable):
     """A row for each loss, then one for each VM that it concerns; the worst first."""
 
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("if lost", " ", "VM", "runs on", "what would happen", lines=5, id=id)
+    def __init__(self) -> None:
+        super().__init__("if lost", " ", "VM", "runs on", "what would happen", lines=5)
         self._subjects: dict[str, tuple[str | None, str]] = {}
 
     def show_audit(

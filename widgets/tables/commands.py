@@ -19,10 +19,8 @@ from widgets.base.text import escape_control
 class CommandList(KeyedTable):
     """The commands of this session; those that change the cluster are marked."""
 
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__(
-            "time", "node", "exit", "duration", "writes", "command", follow=True, id=id
-        )
+    def __init__(self) -> None:
+        super().__init__("time", "node", "exit", "duration", "writes", "command", follow=True)
 
     def text_of(self, row: Row) -> str:
         """The command alone, ready to be pasted into a shell."""

@@ -86,8 +86,8 @@ class LogView(PaintedList):
 
         on: bool
 
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__(id=id)
+    def __init__(self) -> None:
+        super().__init__()
         self._shown = LogContents()
         self._cursor = -1
         self._moved = False

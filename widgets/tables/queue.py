@@ -33,8 +33,8 @@ class QueueTable(KeyedTable):
     }
     """
 
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__(" ", "VM", "from", "to", "memory", "copied", "what", lines=4, id=id)
+    def __init__(self) -> None:
+        super().__init__(" ", "VM", "from", "to", "memory", "copied", "what", lines=4)
         self.border_title = summary(None)
 
     def show_queue(self, state: QueueState | None) -> None:

@@ -35,8 +35,8 @@ class Listed(NamedTuple):
 
 
 class ResourceTable(KeyedTable):
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("resource", "state", "on", "notes", lines=4, id=id)
+    def __init__(self) -> None:
+        super().__init__("resource", "state", "on", "notes", lines=4)
         self._listed: dict[str, Listed] = {}
 
     def show_resources(self, cluster: Cluster, settings: ResourceSettings) -> None:

@@ -28,8 +28,8 @@ class Timeline(KeyedTable):
                 tooltip="The board as it was then; for an event of this session, its VM or node"),
     ]  # fmt: skip
 
-    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("time", " ", "what", follow=True, lines=6, id=id)
+    def __init__(self) -> None:
+        super().__init__("time", " ", "what", follow=True, lines=6)
         self._events: dict[str, Event] = {}
         self._recorded: dict[str, Event] = {}
         self._steps: dict[str, list[Event]] = {}

@@ -29,11 +29,10 @@ class ForecastKind(StrEnum):
 
 
 class Forecast(Struct, frozen=True):
-    """A sentence for the operator, and suggestions in words."""
+    """How the copy will end, with a sentence for the operator."""
 
     kind: ForecastKind
     text: str
-    helps: tuple[str, ...] = ()
     eta_s: float | None = None
     """Seconds until arrival, if known."""
 
@@ -50,14 +49,14 @@ def forecast_copy(migration: Migration) -> Forecast:
     if migration.phase is not Phase.COPYING or migration.preparation:
         return Forecast(ForecastKind.UNKNOWN, f"the migration of {vm} has not started copying")
     if migration.stalled:
-        return Forecast(ForecastKind.STALLED, _why_stalled(migration), _list_helps(migration))
+        return Forecast(ForecastKind.STALLED, _why_stalled(migration))
     least_s = eta_s if eta_s is not None else _rest_of_pass_s(migration)
     if least_s is not None and deadline_s is not None and least_s > deadline_s:
         text = (
             f"{vm} needs another {least_s:.0f} s, but the timeout of migrate_to expires in "
             f"{deadline_s:.0f} s"
         )
-        return Forecast(ForecastKind.LATE, text, _list_helps(migration), eta_s)
+        return Forecast(ForecastKind.LATE, text, eta_s=eta_s)
     if eta_s is None:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
     text = f"{vm} arrives in about {eta_s:.0f} s"
@@ -75,19 +74,6 @@ def _rest_of_pass_s(migration: Migration) -> float | None:
         return remaining / rate
     # Empty pages cost almost nothing, so what is left can fall faster than bytes are sent.
     return remaining / max(rate, ((migration.total_bytes or 0) - remaining) / elapsed_s)
-
-
-def _list_helps(migration: Migration) -> tuple[str, ...]:
-    helps = []
-    downtime_ms = needed_downtime_ms(migration)
-    if downtime_ms is not None and downtime_ms <= LONGEST_DOWNTIME_MS:
-        helps.append(f"allow the guest to pause for {downtime_ms} ms")
-    rate = needed_rate_bytes_per_s(migration)
-    if rate is not None:
-        helps.append(f"copy faster: at {math.ceil(rate / MiB)} MiB/s it would arrive in time")
-    helps.append("abort: the guest keeps running where it is")
-    helps.append("guard it: then the timeout does not restart the guest")
-    return tuple(helps)
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:

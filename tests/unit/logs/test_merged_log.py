@@ -34,7 +34,7 @@ def test_repeats_are_folded_also_if_two_nodes_repeat_themselves_in_turn() -> Non
     assert [(f.line.node, f.times) for f in folded] == [
         ("alpha", 12), ("bravo", 12), ("alpha", 1), ("alpha", 1),
     ]  # fmt: skip
-    assert folded[0].ending == " … 12 times" and folded[0].last_at == 11
+    assert folded[0].ending == " … 12 times"
 
 
 def test_filters() -> None:

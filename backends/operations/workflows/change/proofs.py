@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
+from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import Call, operation_key
 from backends.analysis.states import standing_text
 from backends.model.change import Change, ChangeKind, Outcome
@@ -127,15 +128,10 @@ def _is_banned(vm: VM, node: str) -> bool:
     return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
 
 
-def _prefers(vm: VM, node: str) -> bool:
-    """Return whether the VM has a preference for this node."""
-    return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
-
-
 _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
     Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
-    Outcome.PREFERRED: lambda vm, node: _prefers(vm, node) and set(vm.nodes) <= {node},
-    Outcome.NOT_PREFERRED: lambda vm, node: not _prefers(vm, node),
+    Outcome.PREFERRED: lambda vm, node: is_preferred_on(vm, node) and set(vm.nodes) <= {node},
+    Outcome.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
     Outcome.ALLOWED: lambda vm, node: not _is_banned(vm, node),
 }
 _OF_A_VM: Mapping[str, Callable[[VM], bool]] = {
