@@ -433,7 +433,7 @@ _FROM_LIBVIRT = frozenset(
 
 
 def _quorum(state: State, _host: Host, _probe: Probe) -> str:
-    members = [host for host in state.hosts.values() if host.online]
+    members = [host for host in state.hosts.values() if host.online or host.has_corosync]
     votes = "".join(f"{host.id:>10} {1:>10} {host.name}\n" for host in members)
     needed = majority(state.hosts).needed
     return f"""\

@@ -11,6 +11,7 @@ from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.commands import node_commands
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.findings import NO_ANSWER
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of, span_text
@@ -20,10 +21,13 @@ from backends.operations.workflows.power import nodes
 from backends.operations.workflows.power.start import at_boot, readiness
 from backends.operations.workflows.reboot.boot_id import read_boot_ids
 from backends.operations.workflows.reboot.preconditions import list_members
+from backends.pacemaker.quorum import QUORUM, parse_votes
 
 FindMissing = Callable[[], Awaitable[list[str]]]
 _STANDSTILL_S = 30.0
 """How long a missing quorum or a failed fencing may last before the start names the way out."""
+_MEMBERSHIP_WITHIN_S = 60.0
+"""corosync needs a few seconds after its start to find the other nodes."""
 
 
 class HeldUp(WorkflowFailed):
@@ -55,10 +59,18 @@ class NodeStart:
         self._earlier_fencings = readiness.count_fencings(self._run.cluster)
         remote, corosync, pacemaker = nodes.plan_start(self._run.cluster, self._list_outside())
         await self._send_rounds(remote, corosync)
+        is_split = await self._wait_for_corosync()
         if await self._find_silent():
             # Pacemaker would fence a node that has gone away while corosync started.
             await self._require_answers()
             await self._send_rounds(remote, corosync)
+            is_split = await self._wait_for_corosync()
+        if is_split:
+            raise WorkflowFailed(
+                "corosync does not connect all nodes, so Pacemaker could fence some",
+                fix="repair the links that `corosync-cfgtool -s` shows as down, "
+                "or name the node that is cut off with --without",
+            )
         await self._send_rounds(pacemaker)
         if missing := await self._wait_for_members():
             raise self._explain_timeout(missing)
@@ -69,6 +81,23 @@ class NodeStart:
             unasked = [name for name in list_members(self._run.cluster) if name not in self.names]
             holdup = judge_silent([*silent, *readiness.list_outside(self._run.cluster, unasked)])
             raise HeldUp(self._describe_timeout(silent), fix=format_steps(holdup))
+
+    async def _wait_for_corosync(self) -> bool:
+        """Wait until corosync has the same members on all nodes that answer, since Pacemaker
+        fences those that it lacks. Return whether they are known to differ in the end."""
+        run = self._run
+        names = [name for name in list_members(run.cluster) if name in self.names]
+        views: set[frozenset[str] | None] = set()
+
+        async def find() -> list[str]:
+            nonlocal views
+            self._require_current()
+            views = await _read_memberships(run.backend, names)
+            return ["corosync to connect the nodes"] if len(views) > 1 or None in views else []
+
+        if len(names) > 1 and readiness.list_outside(run.cluster, names):
+            await nodes.wait_for(run, find, run.backend.limit_s(_MEMBERSHIP_WITHIN_S))
+        return len(views - {None}) > 1
 
     async def _wait_for_members(self) -> list[str]:
         """Wait for Pacemaker, quorum and fencing, and return what is still missing in the end.
@@ -94,6 +123,14 @@ class NodeStart:
             self._require_current()
             await nodes.send_rounds(self._run, [each])
 
+    async def _try_rounds(self, *rounds: nodes.Round) -> None:
+        """Send these lists of commands in turn, and go on without the nodes where one fails."""
+        for each in rounds:
+            self._require_current()
+            due = [command for command in each if command.node in self.names]
+            failed = await nodes.try_round(self._run, due)
+            self._leave_out(failed, "the cluster services do not start")
+
     async def start_available(self) -> None:
         """Start Pacemaker on the nodes that return in time. Raises `WorkflowFailed` unless they
         get quorum, and have fenced the others."""
@@ -109,10 +146,12 @@ class NodeStart:
         self._leave_out(silent, "no answer")
         barred = [n for n in self._list_outside() if not at_boot.may_join(run.cluster, n, answers)]
         self.names = [name for name in self.names if name not in barred]
-        for each in nodes.plan_start(run.cluster, self._list_outside()):
-            self._require_current()
-            due = [command for command in each if command.node in self.names]
-            self._leave_out(await nodes.try_round(run, due), "the cluster services do not start")
+        remote, corosync, pacemaker = nodes.plan_start(run.cluster, self._list_outside())
+        await self._try_rounds(remote, corosync)
+        if await self._wait_for_corosync():
+            text = "going on although corosync does not connect all nodes"
+            run.say(Stage.FOLLOWING, text, is_note=True)
+        await self._try_rounds(pacemaker)
         await self._wait_for_members()
         require_quorum(run.cluster)
         members = list_members(run.cluster)  # a remote node joins with its resource
@@ -199,6 +238,15 @@ class NodeStart:
         fenced = readiness.list_fenced(self._run.cluster, self._earlier_fencings)
         self._leave_out([name for name in self.names if name in fenced], "fenced")
         return readiness.find_missing_members(self._run.cluster, self.names)
+
+
+async def _read_memberships(backend: Backend, names: Sequence[str]) -> set[frozenset[str] | None]:
+    """Return the sets of member ids that corosync has on those of these nodes that are up. `None`
+    stands for one that does not tell."""
+    answers = await backend.examine(dict.fromkeys(names, (QUORUM,)))
+    up = (facts for facts in answers.values() if facts.error is None or facts.timed_out)
+    votes = (parse_votes(facts.outputs.get(QUORUM.name, NO_ANSWER).stdout) for facts in up)
+    return {frozenset(each.by_id) if each else None for each in votes}
 
 
 def require_no_standstill(cluster: Cluster) -> None:

@@ -1,0 +1,145 @@
+"""The start of a cluster gets no node fenced that is about to join, and no guest stopped."""
+
+import asyncio
+import time
+
+import pytest
+
+from backends.model.errors import CommandFailed, VmferryError, WorkflowFailed
+from backends.model.findings import NO_ANSWER, ProbeResult
+from backends.model.power import SHUTDOWN_RUN
+from backends.model.replace import replace
+from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.proposal import propose_in_time
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.start.plan import StartOptions
+from backends.operations.workflows.power.start.proposal import propose_start
+from backends.pacemaker.quorum import QUORUM
+from support.operations.states import UNCLEAN, with_node
+from support.workflow_helpers import confirm_and_run, written
+
+COROSYNC, PACEMAKER = "systemctl start corosync", "systemctl start pacemaker"
+TWO_MEMBERS = ProbeResult(0, "Quorum: 2\n  1  1 alpha (local)\n  2  1 bravo\n")
+both_ways = pytest.mark.parametrize("is_at_boot", [False, True])
+
+
+@pytest.fixture(autouse=True)
+async def shut_down(backend, context):
+    options = ShutdownOptions(Depth.PACEMAKER, within_s=120)
+    await confirm_and_run(await propose_in_time(context, options, Outcome()))
+    await backend.advance(5)
+
+
+async def start(context, is_at_boot=False):
+    options = StartOptions(wait_s=15, is_at_boot=is_at_boot)
+    return await confirm_and_run(await propose_start(context, options))
+
+
+def count_running(backend):
+    return sum(guest.host is not None for guest in backend.world.state.guests.values())
+
+
+async def time_until_pacemaker(context, is_at_boot):
+    """Run a start until it comes to Pacemaker, and return the seconds on the virtual clock."""
+    began = time.monotonic()
+    starting = asyncio.create_task(start(context, is_at_boot))
+    context.backend.before_sending(PACEMAKER, starting.cancel)
+    with pytest.raises(asyncio.CancelledError):
+        await starting
+    return time.monotonic() - began
+
+
+@both_ways
+@pytest.mark.parametrize("answer", [TWO_MEMBERS, NO_ANSWER])
+async def test_pacemaker_starts_once_corosync_has_all_nodes(backend, context, answer, is_at_boot):
+    backend.answers["alpha", QUORUM.name] = answer
+    asyncio.get_running_loop().call_later(11, backend.answers.clear)
+    assert 10 < await time_until_pacemaker(context, is_at_boot) < 20
+
+
+async def test_pacemaker_waits_for_corosync_on_a_busy_node(backend, context):
+    backend.before_sending(COROSYNC, lambda: backend.cut_off("alpha", timed_out=True))
+    asyncio.get_running_loop().call_later(11, backend.failures.clear)
+    assert 10 < await time_until_pacemaker(context, is_at_boot=True) < 20
+
+
+async def test_start_at_boot_does_not_wait_for_corosync_on_a_lost_node(backend, context):
+    backend.before_sending(COROSYNC, lambda: backend.cut_off("alpha"))
+    assert await time_until_pacemaker(context, is_at_boot=True) < 10
+
+
+@pytest.mark.parametrize(("answer", "is_at_boot"), [(TWO_MEMBERS, True), (NO_ANSWER, False)])
+async def test_wait_for_corosync_ends(backend, context, answer, is_at_boot):
+    backend.answers["alpha", QUORUM.name] = answer
+    await start(context, is_at_boot)
+    assert count_running(backend) == 3
+
+
+async def test_operator_decides_about_a_node_that_corosync_does_not_reach(backend, context):
+    backend.answers["alpha", QUORUM.name] = TWO_MEMBERS
+    with pytest.raises(WorkflowFailed, match="could fence"):
+        await start(context)
+    assert PACEMAKER not in written(backend)
+
+
+async def test_pacemaker_does_not_start_if_a_node_has_gone_away_again(backend, context):
+    backend.before_sending(COROSYNC, lambda: backend.cut_off("bravo"))
+    with pytest.raises(WorkflowFailed, match="waiting for bravo"):
+        await start(context)
+    assert PACEMAKER not in written(backend)
+
+
+async def test_pacemaker_does_not_start_if_corosync_fails_on_a_node(backend, context):
+    def fail():
+        raise CommandFailed("the job has failed")
+
+    backend.before_sending(COROSYNC, fail)
+    with pytest.raises(VmferryError, match="the job has failed"):
+        await start(context)
+    assert PACEMAKER not in written(backend)
+
+
+async def test_start_at_boot_waits_for_a_late_node(backend, context):
+    backend.cut_off("bravo")
+    asyncio.get_running_loop().call_later(11, backend.failures.clear)
+    assert await time_until_pacemaker(context, is_at_boot=True) > 10
+
+
+@pytest.mark.parametrize(("silent", "is_at_boot"), [(["bravo"], False), (["alpha", "bravo"], True)])
+async def test_nothing_starts_with_too_few_nodes(backend, context, silent, is_at_boot):
+    for node in silent:
+        backend.cut_off(node)
+    with pytest.raises(WorkflowFailed, match="bravo"):
+        await start(context, is_at_boot)
+    assert COROSYNC not in written(backend)
+
+
+@both_ways
+async def test_nothing_starts_while_vms_run_under_an_older_cib(backend, context, is_at_boot):
+    async def find_missed_shutdown():
+        return "bravo"
+
+    backend.find_missed_shutdown = find_missed_shutdown
+    with pytest.raises(VmferryError, match="missed the shutdown"):
+        await start(context, is_at_boot)
+    assert COROSYNC not in written(backend)
+
+
+async def test_start_at_boot_gives_way_to_a_running_shutdown(backend, context):
+    def begin_shutdown():
+        backend.show(lambda now: replace(now, power_runs=(SHUTDOWN_RUN,)))
+
+    backend.before_sending(COROSYNC, begin_shutdown)
+    with pytest.raises(WorkflowFailed, match="still running"):
+        await start(context, is_at_boot=True)
+    assert PACEMAKER not in written(backend)
+
+
+@both_ways
+@pytest.mark.parametrize("step", [PACEMAKER, "start storage"])
+async def test_no_vm_starts_while_a_node_is_unclean(backend, context, step, is_at_boot):
+    backend.before_sending(step, lambda: backend.show(lambda c: with_node(c, "bravo", **UNCLEAN)))
+    with pytest.raises(WorkflowFailed, match="bravo"):
+        await start(context, is_at_boot)
+    assert count_running(backend) == 0
+    assert backend.cluster.shutdown.stamp.is_resumed is (step != PACEMAKER)
