@@ -1,6 +1,7 @@
 """Fixtures that all tests share."""
 
 import gc
+import os
 import signal
 from collections.abc import Generator, Iterator
 from unittest.mock import patch
@@ -31,6 +32,9 @@ if IS_QUICK:
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
+# Tests read the colours of the screen.
+os.environ.pop("NO_COLOR", None)
+
 pytest_plugins = [
     "lab.fixture",
     "support.engine.tally",
@@ -47,8 +51,10 @@ def _unchanged_shared_cibs() -> Iterator[None]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection() -> Generator[None, object, object]:
+def pytest_collection(session: pytest.Session) -> Generator[None, object, object]:
     """Keep the garbage collector away from the modules and the tests, which stay until the end."""
+    # From Python 3.14 on, Hypothesis cannot find the frozen owner of its own generator.
+    session.config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random`")
     gc.disable()
     try:
         return (yield)
