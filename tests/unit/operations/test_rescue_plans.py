@@ -1,18 +1,23 @@
 """Which maintenance mode and which constraints a rescue may take for its own."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from backends.journal.store import Journal
-from backends.model.cluster import Constraint, ConstraintKind, Phase
+from backends.model.cluster import Constraint, ConstraintKind, Phase, VMState
 from backends.model.commands import resource_commands
-from backends.model.record import TURN, Life, Setting
+from backends.model.record import TURN, Displaced, Life, Setting
+from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
-from backends.operations.supervising.rescue.constraints import list_removable
+from backends.operations.supervising.rescue.constraints import list_clearing, list_removable
 from backends.operations.supervising.rescue.mode import RescueMode
-from backends.operations.supervising.rescue.objections import choose_mode
+from backends.operations.supervising.rescue.objections import choose_mode, find_objection
 from backends.operations.supervising.rescue.plan import make_intent
+from backends.operations.supervising.rescue.recovery import blocking_migration
 from support.operations.states import (
+    BLOCKED,
     HEALTHY,
     PROTECTED,
     UNCLEAN,
@@ -96,3 +101,70 @@ def test_copy_to_a_lost_target_is_aborted_bare_only_if_the_guest_survives_that(f
         copy=Copy("alpha", 300),
     )
     assert next_step(now) is step
+
+
+MOVED = preferring(migrating(), "web1", "bravo")
+EVACUATION = record("web1", prefers="bravo", evacuates="alpha", displaced=Displaced("", "alpha"))
+ARRIVED = with_vm(MOVED, node="bravo", nodes=("bravo",))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "changes", "is_cleared"),
+    [
+        (MOVED, {}, True),
+        (MOVED, {"keep": True}, False),
+        (MOVED, {"shown": ()}, False),
+        (MOVED, {"target": "charlie", "shown": MOVED.vm("web1").constraints}, False),
+        (with_records(ARRIVED, EVACUATION), {}, False),
+        (with_records(ARRIVED, replace(EVACUATION, displaced=None)), {}, True),
+    ],
+)
+def test_guard_removes_no_constraint_that_is_needed_or_unconfirmed(cluster, changes, is_cleared):
+    intent = replace(make_intent(cluster, cluster.vm("web1"), RescueMode.GUARD), **changes)
+    assert bool(list_clearing(intent, cluster)) is is_cleared
+
+
+@pytest.mark.parametrize("mode", [RescueMode.ABORT, RescueMode.GUARD])
+def test_only_an_abort_removes_the_constraint_of_the_vm_ahead(mode):
+    cluster = with_vm(preferring(migrating(), "db", "bravo"), "db", node="alpha")
+    cluster = with_records(cluster, record("web1"), record("db", prefers="bravo"))
+    intent = make_intent(cluster, cluster.vm("web1"), mode)
+    assert bool(list_clearing(intent, cluster)) is (mode is RescueMode.ABORT)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "node", "cleared"),
+    [(migrating(), "alpha", ["web1"]), (migrating(), "charlie", []), (HEALTHY, "alpha", [])],
+)
+def test_abort_lifts_only_a_ban_that_has_caused_the_migration(cluster, node, cleared):
+    ban = Constraint(f"cli-ban-web1-on-{node}", "web1", node, ConstraintKind.BAN)
+    assert list_cleared(with_vm(cluster, constraints=(ban,))) == cleared
+
+
+@pytest.mark.parametrize(
+    ("facts", "is_due"), [({}, True), (HELD, False), ({"state": VMState.FAILED}, False)]
+)
+def test_only_a_blocked_vm_that_nobody_holds_is_recovered_unasked(facts, is_due):
+    vm = with_vm(HEALTHY, **BLOCKED | facts).vm("web1")
+    assert (blocking_migration(vm) is not None) is is_due
+
+
+FAILED = with_vm(HEALTHY, **BLOCKED)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "may_recover"),
+    [
+        (FAILED, True),
+        (replace(FAILED, startup_probes=False), False),
+        (replace(FAILED, pacemaker_version="1.1.16"), False),
+        (with_records(FAILED, record("web1", Setting("is-managed", "false"))), False),
+        (with_vm(FAILED, state=VMState.STOPPING), False),
+        (with_records(with_vm(HEALTHY, **HELD), ABANDONED), True),
+        (with_records(with_vm(HEALTHY, **HELD), hold("web1", "web1")), False),
+        (with_records(HEALTHY, ABANDONED), False),
+    ],
+)
+def test_recovery_needs_a_vm_that_was_left_behind_and_can_be_probed(cluster, may_recover):
+    backend = SimpleNamespace(cluster=cluster)
+    assert (find_objection(backend, cluster.vm("web1"), RescueMode.RECOVER) is None) is may_recover
