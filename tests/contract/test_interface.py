@@ -24,7 +24,7 @@ from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
 from support.cli.fixtures import Vmferry
 from support.cli.still_backend import StillBackend
-from tui.cli.config import AgentEntry, ClusterEntry, Configuration
+from tui.cli.config import AgentEntry, ClusterEntry, Configuration, HookEntry
 from tui.cli.exits import ExitCode
 from tui.cli.group import NOT_YET
 from tui.cli.group import vmferry as group
@@ -32,60 +32,70 @@ from tui.cli.group import vmferry as group
 COMMON = (
     *("--host", "-c", "--cluster", "--read-only", "--config", "--ssh-config", "--known-hosts"),
     *("--identity", "--user", "--sudo", "--log", "-h", "--help"),
+    *("--timeout-factor", "--no-protect", "--no-tune", "--max-pause"),
+)
+CHANGING = (
+    *("--json", "--yes", "--dry-run", "--verbose"),
+    *("--allow-reboot", "--allow-overfill", "--allow-state-loss", "--allow-unchecked"),
 )
 OPTIONS = {
-    "status": ("--json",),
+    "status": ("--json", "--moves"),
     "watch": ("--json",),
     "since": ("--json", "--all"),
-    "why": ("--json", "--at"),
+    "why": ("--json", "--at", "--verbose"),
     "logs": (
         *("--json", "--vm", "--since", "--until", "--follow"),
-        *("--source", "--level", "--grep"),
+        *("--source", "--level", "--grep", "-f"),
     ),
     "report": ("--since",),
-    "preview": ("--json",),
+    "preview": ("--json", "--verbose"),
     "doctor": ("--json", "--vm"),
     "audit": ("--json", "--pairs"),
-    "migrate": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
-    "move": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
+    "migrate": (*CHANGING, "--protect", "--keep"),
+    "move": (*CHANGING, "--protect", "--keep"),
     "console": (),
-    "fix": ("--json", "--yes", "--dry-run"),
+    "fix": (*CHANGING, "--as-running"),
     "adopt": (
-        *("--json", "--yes", "--dry-run", "--name", "--like", "--agent", "--template"),
-        *("--transport", "--timeout", "--definition", "--needs", "--from"),
+        *CHANGING,
+        *("--name", "--like", "--agent", "--template", "--transport"),
+        *("--timeout", "--definition", "--needs", "--from"),
     ),
-    "release": ("--json", "--yes", "--dry-run"),
-    "abort": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "clear": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "evacuate": (
-        *("--json", "--yes", "--allow-reboot", "--dry-run"),
-        *("--protect", "--standby", "--at-once"),
-    ),
-    "balance": ("--json", "--yes", "--dry-run"),
-    "failback": ("--json", "--yes", "--dry-run"),
-    "unstandby": ("--json", "--yes", "--allow-reboot", "--dry-run"),
+    "release": CHANGING,
+    "abort": CHANGING,
+    "clear": CHANGING,
+    "evacuate": (*CHANGING, "--protect", "--standby", "--at-once"),
+    "balance": CHANGING,
+    "failback": CHANGING,
+    "unstandby": CHANGING,
     "rolling-reboot": (
-        *("--json", "--yes", "--allow-reboot", "--dry-run", "--reboot", "--no-reboot"),
-        *("--pause", "--restart", "--shut-down", "--continue", "--end"),
+        *CHANGING,
+        *("--reboot", "--no-reboot", "--pause", "--restart", "--shut-down"),
+        *("--continue", "--end", "--no-update", "--outdated", "--protect"),
+        *("--skip-update", "--start", "--update"),
     ),
-    "shutdown-cluster": ("--json", "--yes", "--until", "--poweroff-command", "--storage-prepared"),
-    "start-cluster": ("--json", "--yes", "--at-once", "--wait", "--without"),
-    "fence-test": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "start": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "stop": ("--json", "--yes", "--allow-reboot", "--dry-run", "--power-off"),
-    "restart": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "maintenance": ("--json", "--yes", "--allow-reboot", "--dry-run", "--end"),
-    "manage": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "unmanage": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "cleanup": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "ban": ("--json", "--yes", "--allow-reboot", "--dry-run", "--for", "--lift"),
-    "prefer": ("--json", "--yes", "--allow-reboot", "--dry-run", "--for", "--lift"),
-    "refresh": ("--json", "--yes", "--allow-reboot", "--dry-run"),
-    "undo": ("--json", "--yes", "--allow-reboot", "--dry-run", "--list", "--number"),
-    "confirm-fencing": ("--json", "--yes", "--allow-reboot", "--dry-run", "--powered-off"),
-    "fenced": ("--json", "--yes", "--allow-reboot", "--dry-run", "--powered-off"),
+    "shutdown-cluster": (
+        *CHANGING,
+        *("--until", "--poweroff-command", "--storage-prepared", "--within"),
+    ),
+    "start-cluster": (*CHANGING, "--at-once", "--wait", "--without", "--at-boot"),
+    "fence-test": CHANGING,
+    "start": CHANGING,
+    "stop": (*CHANGING, "--power-off"),
+    "restart": CHANGING,
+    "maintenance": (*CHANGING, "--end"),
+    "manage": CHANGING,
+    "unmanage": CHANGING,
+    "cleanup": CHANGING,
+    "ban": (*CHANGING, "--for", "--lift"),
+    "prefer": (*CHANGING, "--for", "--lift"),
+    "refresh": CHANGING,
+    "undo": (*CHANGING, "--list", "--number", "-n"),
+    "confirm-fencing": (*CHANGING, "--powered-off"),
+    "fenced": (*CHANGING, "--powered-off"),
     "completion": (),
-    "demo": ("--nodes", "--vms", "--seed", "--speed", "--scenario", "--at"),
+    "demo": ("--nodes", "--vms", "--seed", "--speed", "--scenario", "--at", "--tour"),
+    "resources": ("--json",),
+    "check": ("--all", "--quick", "--timeout", "-t"),
 }
 
 
@@ -100,6 +110,30 @@ def test_each_command_has_its_options(name: str) -> None:
         command = group.get_command(ctx, name)
     assert command is not None
     assert options_of(command) >= {*OPTIONS[name], *COMMON}
+
+
+@pytest.mark.parametrize(
+    ("name", "option", "promised"),
+    [
+        (
+            "logs",
+            "--source",
+            "pacemaker corosync libvirt qemu kernel sbd qdevice dlm sanlock iscsid",
+        ),
+        ("logs", "--level", "error warning notice info debug"),
+        ("adopt", "--transport", "libssh libssh2 ssh tcp tls"),
+        ("rolling-reboot", "--pause", "before after each"),
+        ("shutdown-cluster", "--until", "guests storage pacemaker nodes"),
+        ("completion", "shell", "bash zsh fish"),
+    ],
+)
+def test_each_option_keeps_its_choices(name: str, option: str, promised: str) -> None:
+    with click.Context(group) as ctx:
+        command = group.get_command(ctx, name)
+    assert command is not None
+    (kind,) = (each.type for each in command.params if option in each.opts)
+    assert isinstance(kind, click.Choice)
+    assert set(kind.choices) >= set(promised.split())
 
 
 def test_so_has_vmferry_alone() -> None:
@@ -121,7 +155,10 @@ def test_the_exit_codes() -> None:
 @pytest.mark.parametrize(
     ("values", "promised"),
     [
-        (VerdictKind, "LIVE|LIVE WITH SIDE EFFECTS|LIVE, DOES NOT FIT|REBOOT|REFUSED"),
+        (
+            VerdictKind,
+            "LIVE|LIVE WITH SIDE EFFECTS|LIVE, DOES NOT FIT|REBOOT|REFUSED|WILL RETURN|WILL FAIL",
+        ),
         (Phase, "requested|waiting|copying|switching over|stopping the source"),
         (
             VMState,
@@ -134,18 +171,18 @@ def test_the_exit_codes() -> None:
         ),
         (EvacuationWay, "VM by VM|by standby"),
         (Outcome, "moves live|is restarted elsewhere|is stopped|stays"),
-        (RescueMode, "abort|recover|cut"),
+        (RescueMode, "abort|recover|cut|guard"),
         (State, "wrong|unknown|warning|ok|not used"),
         (
             Topic,
             "node|libvirt|transport|names|resource|cpu|devices|memory|storage|locking",
         ),
-        (Effect, "restarts|sending fails|arriving fails|harms"),
+        (Effect, "restarts|sending fails|arriving fails|harms|risky|none|unknown"),
         (Family, "any|debian|rhel|suse"),
         (
             Stage,
             "preparing|moving|curing|following|proving|clearing|guarding|aborting|probing|"
-            "releasing|done",
+            "releasing|changing|done",
         ),
     ],
     ids=lambda each: each.__name__ if isinstance(each, type) else "",
@@ -158,9 +195,14 @@ def test_the_keys_of_the_configuration() -> None:
     def keys(kind: type[msgspec.Struct]) -> set[str]:
         return {field.name for field in msgspec.structs.fields(kind)}
 
-    assert keys(Configuration) >= {"default", "read_only", "log", "theme", "agents", "clusters"}
+    assert keys(Configuration) >= {
+        *("default", "read_only", "log", "theme", "agents", "clusters"),
+        *("protect", "tune", "update", "max_pause", "hooks", "keys"),
+    }
+    assert keys(HookEntry) >= {"command"}
     assert keys(ClusterEntry) >= {
         *("hosts", "user", "identity", "ssh_config", "known_hosts", "sudo", "read_only", "agents"),
+        *("timeout_factor", "protect", "tune", "update", "max_pause"),
     }
     assert keys(AgentEntry) >= {
         *("agent", "domain", "config", "hypervisor", "transport", "options"),

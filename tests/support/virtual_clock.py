@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Coroutine
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial, wraps
 from itertools import count
 from types import SimpleNamespace
@@ -76,6 +76,11 @@ def run_virtually(work: Coroutine[Any, Any, T], epoch: float | None = None) -> T
     """As `asyncio.run`, on a `VirtualLoop`."""
     with asyncio.Runner(loop_factory=lambda: VirtualLoop(epoch)) as runner:
         return runner.run(work)
+
+
+def starting_at(epoch: float) -> AbstractContextManager[object]:
+    """Meanwhile each `VirtualLoop` begins at `epoch`, and time stands still outside of them."""
+    return patch.multiple(_CLOCKS, time=lambda: epoch, monotonic=lambda: _UPTIME_S)
 
 
 def virtually(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:

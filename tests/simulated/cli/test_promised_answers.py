@@ -1,0 +1,31 @@
+"""Scripts get the exit codes and the JSON keys that release 0.4.0 gave. Keys may be added.
+
+The sample was recorded from that release's own code: see `support/cli/answers.py`.
+"""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from support.cli.answers import answer_to
+from support.paths import TESTS
+
+SAMPLE = TESTS / "samples/demo-answers-0.4.0.jsonl"
+RECORDED = {each["line"]: each for each in map(json.loads, SAMPLE.read_text().splitlines())}
+
+CHANGED = {
+    # With nothing to continue it is refused, as in 0.3.0, or a script's loop would never end.
+    "demo --speed 60 rolling-reboot --continue --yes --json": {"code": 4, "keys": []},
+}
+"""What was changed on purpose. The changelog has to name each."""
+
+
+@pytest.mark.usefixtures("home")
+@pytest.mark.parametrize("line", RECORDED)
+def test_a_command_keeps_its_exit_code_and_its_keys(line: str) -> None:
+    promised = CHANGED.get(line, RECORDED[line])
+    code, keys = answer_to(line)
+    assert code == promised["code"]
+    assert keys >= set(promised["keys"])
