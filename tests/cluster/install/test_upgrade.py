@@ -8,19 +8,23 @@ import venv
 
 import pytest
 
-from lab.pace import held
+from lab.pace import held, hurried
 from lab.system import call
+from support.engine.aftermath import Aftermath
+from support.engine.node_witness import boot_ids, rebooted_since
 from support.install.builds import EARLIER_COMMITS, built, built_earlier
 from support.install.machine import ENVIRONMENT, HOME, in_new_machine
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.dist
 
+JOURNAL = f"{HOME}/.local/state/vmferry/acts"
 
-@pytest.fixture(scope="module", params=EARLIER_COMMITS)
-def debian(request, tmp_path_factory):
+
+@pytest.fixture
+def debian(old_release, tmp_path_factory):
     def install(machine):
-        shutil.copy(built_earlier(request.param, "*.deb"), machine.path("/old.deb"))
+        shutil.copy(built_earlier(old_release, "*.deb"), machine.path("/old.deb"))
         shutil.copy(built("*.deb"), machine.path("/new.deb"))
         machine.as_root("dpkg", "--install", "/old.deb")
 
@@ -29,10 +33,18 @@ def debian(request, tmp_path_factory):
     )
 
 
+def upgrade(debian):
+    debian.as_root("dpkg", "--install", "--refuse-downgrade", "--skip-same-version", "/new.deb")
+    assert debian.run("vmferry", "--version").stdout.split()[1] in built("*.deb").name
+    present = debian.run("find", "/opt/vmferry").stdout.splitlines()
+    assert set(present) <= set(debian.run("dpkg", "--listfiles", "vmferry").stdout.splitlines())
+
+
+@pytest.mark.parametrize("old_release", EARLIER_COMMITS)
 def test_the_new_deb_finishes_a_move_that_the_old_one_began(debian, settled_lab):
     lab, move = settled_lab, ("vmferry", "migrate", "web1", "charlie", "alpha", "--yes")
     debian.trust(lab)
-    before, journal = lab.guest("web1"), debian.path(f"{HOME}/.local/state/vmferry/acts")
+    before, journal = lab.guest("web1"), debian.path(JOURNAL)
 
     def leftovers():
         cib = lab.run("alpha", "cibadmin", "--query", "--scope", "configuration")
@@ -48,16 +60,39 @@ def test_the_new_deb_finishes_a_move_that_the_old_one_began(debian, settled_lab)
             old.kill()
     assert len(leftovers()) == 2 and list(journal.glob("*.jsonl"))
 
-    debian.as_root("dpkg", "--install", "--refuse-downgrade", "--skip-same-version", "/new.deb")
-    assert debian.run("vmferry", "--version").stdout.split()[1] in built("*.deb").name
-    present = debian.run("find", "/opt/vmferry").stdout.splitlines()
-    assert set(present) <= set(debian.run("dpkg", "--listfiles", "vmferry").stdout.splitlines())
+    upgrade(debian)
 
     finished = debian.run("vmferry", "clear", "app1", "alpha", "--yes", "--json")
     assert json.loads(finished.stdout.splitlines()[-1])["event"] == "done", finished.stderr
     assert not leftovers() and not list(journal.glob("*.jsonl"))
     assert lab.where("web1") == "charlie"
     assert lab.wait_guest("web1", after_ticks=before.ticks + 2).boot_id == before.boot_id
+
+
+@pytest.mark.parametrize("old_release", ["0.4.0"])
+def test_the_new_deb_finishes_a_rolling_reboot_that_the_old_one_began(debian, settled_lab, tally):
+    lab, journal = settled_lab, debian.path(JOURNAL)
+    debian.trust(lab)
+    aftermath, homes, before = Aftermath(lab, tally), lab.cluster.placement(), boot_ids(lab)
+
+    def rolling_reboot(*words):
+        hosts = [f"--host={node}" for node in lab.nodes]
+        with hurried(lab):
+            ended = debian.run("vmferry", "rolling-reboot", *words, *hosts, "--yes", "--json")
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        return json.loads(ended.stdout.splitlines()[-1])
+
+    assert not rolling_reboot("charlie", "--pause", "before")["finished"]
+    assert "charlie" in homes.values() and "charlie" not in lab.cluster.placement().values()
+    assert not rebooted_since(lab, before) and list(journal.glob("*.jsonl"))
+
+    upgrade(debian)
+
+    assert rolling_reboot("--continue")["finished"]
+    assert rebooted_since(lab, before) == {"charlie"}
+    aftermath.check()
+    assert lab.cluster.placement() == homes
+    assert not list(journal.glob("*.jsonl"))
 
 
 @pytest.mark.root

@@ -14,7 +14,7 @@ from support.install.machine import outside_the_lab
 from support.paths import ROOT
 
 CACHE = user_cache_path("vmferry-dist")
-EARLIER_COMMITS = {"0.1.0": "8a14daca", "0.3.0": "1f5bfed7"}
+EARLIER_COMMITS = {"0.1.0": "8a14daca", "0.3.0": "1f5bfed7", "0.4.0": "addf79dc"}
 
 
 def built(pattern):
