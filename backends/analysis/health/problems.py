@@ -197,14 +197,6 @@ class Health(Struct, frozen=True):
                 found.append(each)
         return tuple(dict.fromkeys(found))
 
-    def touched(self, problem: Problem) -> int:
-        """How many VMs and nodes the fault of this problem concerns."""
-        same = (each for each in self.problems if each.fault == problem.fault)
-        return len({(each.vm, each.node) for each in same}) if problem.fault else 1
-
-    def count(self, grade: Grade) -> int:
-        return sum(problem.grade is grade for problem in self.problems)
-
     def of_vm(self, vm: str) -> Grade:
         return _worst(self.vms.get(vm, ()))
 

@@ -153,7 +153,7 @@ def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:
     found = health(WELL, HealthInputs(report=Report(findings)))
     assert [p.text for p in found.vms["web1"]] == ["cpu on bravo: incompatible"]
     assert [p.text for p in found.nodes["bravo"]] == ["node names on bravo: delta is 127.0.1.1"]
-    assert found.count(Grade.ERROR) == 2
+    assert sum(each.grade is Grade.ERROR for each in found.problems) == 2
 
 
 def test_a_migration_that_would_fail_warns_and_a_reboot_is_as_its_owner_wants_it() -> None:
@@ -214,7 +214,8 @@ def test_one_finding_for_many_vms_is_one_problem() -> None:
                    HealthInputs(report=Report(findings)))  # fmt: skip
     assert len(found.vms) == 9
     assert len(found.urgent) == 1
-    assert found.touched(found.urgent[0]) == 9
+    same = [each for each in found.problems if each.fault == found.urgent[0].fault]
+    assert found.urgent[0].fault and len({(each.vm, each.node) for each in same}) == 9
 
 
 def test_a_vm_that_bans_leave_with_one_node_is_a_warning_whatever_they_were_for() -> None:

@@ -319,7 +319,6 @@ def daemon_of(context: CheckContext, node: str) -> Daemon:
         running=arguments is not None,
         listens=bool(_LISTEN_OPTION.search(arguments or "")),
         wants_listen=bool(_LISTEN_OPTION.search(f" {options}")),
-        family=context.family(node),
         option=option_of(context.output(node, UNIT.name).stdout),
         resource=_run_by(context, "virtproxyd" if modular else "libvirtd"),
     )

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from msgspec import Struct, field
 
 from backends.model.distribution import OPTIONS_FOLDER
-from backends.model.findings import Family, Fix
+from backends.model.findings import Fix
 
 _DEFAULT_PORTS = {"tcp": "16509", "tls": "16514"}
 
@@ -28,7 +28,6 @@ class Daemon(Struct, frozen=True):
     """Whether it runs with `--listen`."""
     wants_listen: bool = False
     """Whether the file with its options contains `--listen`."""
-    family: Family | None = None
     option: tuple[str, str] | None = None
     """The file and the variable from which its unit takes its options, if known."""
     resource: str | None = None
