@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import TYPE_CHECKING
 
-from backends.model.audit import FenceDevice, FenceSetup, Loss
 from backends.model.cluster import LOST, Cluster, Failure, NodeKind
 from backends.model.replace import replace
 from backends.model.text import all_of
+
+if TYPE_CHECKING:
+    from backends.model.audit import FenceDevice, FenceSetup, Loss
 
 
 def members(cluster: Cluster) -> tuple[str, ...]:
