@@ -4,12 +4,15 @@ from itertools import chain
 
 import pytest
 
-from backends.model.cluster import LibvirtStatus, NodeKind
+from backends.model.cluster import LibvirtStatus, NodeKind, PauseReason, VMState
 from backends.model.effects import meta_changed_by
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.model.shutdown import SHUTDOWN, NodeMark, ResourceMark, Shutdown
 from backends.operations.workflows.power import edits, nodes
+from backends.operations.workflows.power.shutdown import guests, preconditions
+from backends.operations.workflows.power.shutdown.obstacles import Kind
+from backends.operations.workflows.power.shutdown.options import Depth
 from backends.operations.workflows.power.start import readiness
 from support.operations.states import (
     BLOCKED,
@@ -204,3 +207,48 @@ def test_node_that_misses_the_shutdown_gets_no_votes_before_the_start(present, d
     assert sent == {(unit,) for unit in disabled}
     enabling = nodes.plan_enabling(marked(HEALTHY, nodes=marks), present)
     assert {each.argv[2:] for each in enabling} == {("pacemaker", "corosync")}
+
+
+@pytest.mark.parametrize(
+    ("facts", "verbs"),
+    [
+        ({}, ["resume"]),
+        ({"pause_reason": PauseReason.SUSPENDED}, ["dompmwakeup"]),
+        ({"pause_reason": PauseReason.CRASHED}, []),
+        ({"pause_reason": PauseReason.POSTCOPY_FAILED}, []),
+        ({"nodes": ("alpha", "bravo")}, []),
+        ({"found_on": ("bravo",)}, []),
+        ({"managed": False}, []),
+    ],
+)
+def test_paused_guest_is_resumed_for_its_shutdown_if_that_is_safe(facts, verbs):
+    paused = with_vm(HEALTHY, state=VMState.PAUSED, pause_reason=PauseReason.USER)
+    assert [each.argv[3] for each in guests.plan_resume(with_vm(paused, **facts)).values()] == verbs
+
+
+@pytest.mark.parametrize(
+    ("facts", "kind"),
+    [
+        ({"shutdown": Shutdown(unreadable=("web1",))}, Kind.UNREADABLE_MARKS),
+        ({"stale": SILENCE}, Kind.NO_PACEMAKER),
+        ({"maintenance": True}, Kind.MAINTENANCE_MODE),
+        ({"maintenance": True, "vms": (), "resources": (READY,)}, Kind.MAINTENANCE_MODE),
+    ],
+)
+def test_shutdown_is_refused_even_if_it_has_nothing_to_write(facts, kind):
+    cluster = replace(HEALTHY, **facts)
+    assert preconditions.why_cannot_begin(cluster, Depth.STORAGE, has_writes=False).kind is kind
+
+
+def test_nodes_that_vmferry_needs_are_powered_off_last():
+    assert nodes.group_nodes(ALL, entry="bravo", own="alpha") == [["charlie"], ["bravo"], ["alpha"]]
+
+
+def test_pacemaker_that_was_disabled_at_boot_stays_so():
+    mark = NodeMark("alpha", (("corosync", "enabled"), ("pacemaker", "disabled")))
+    assert not nodes.plan_disabling(HEALTHY, [mark])
+    assert not nodes.plan_enabling(marked(HEALTHY, nodes=(mark,)), ALL)
+
+
+def test_vm_starts_after_those_that_it_needs():
+    assert readiness.plan_batches(["app", "db"], {"app": {"db": False}}, 1) == [["db"], ["app"]]

@@ -23,7 +23,11 @@ from backends.model.update import start_update
 from backends.operations.checks.census import DOMAINS, PROCESSES
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent
-from backends.operations.workflows.power.shutdown.node_survey import DLM, survey_nodes
+from backends.operations.workflows.power.shutdown.node_survey import (
+    DLM,
+    list_still_updating,
+    survey_nodes,
+)
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from backends.operations.workflows.reboot.boot_id import BOOT_ID
@@ -371,3 +375,39 @@ async def test_plan_with_a_deadline_needs_no_working_cluster(backend, context, f
     assert [each.kind for each in proposal.plan.obstacles] == [kind]
     assert {each.argv[1] for each in proposal.work.commands} == {"stop", "poweroff"}
     assert {*proposal.stakes.stopped} == {"web1", "web2", "db-primary"}
+
+
+@pytest.mark.parametrize(
+    ("probe", "answer", "reason"),
+    [
+        (DLM.name, "gfs\n", "still uses DLM"),
+        ("processes", "7 ceph-osd /usr/bin/ceph-osd\n", "Ceph runs on bravo"),
+    ],
+)
+async def test_pacemaker_stays_under_storage_that_it_does_not_manage(
+    backend, context, probe, answer, reason
+):
+    backend.answers["bravo", probe] = ProbeResult(0, answer)
+    with pytest.raises(WorkflowFailed, match=reason):
+        await shut_down(context)
+    assert has_pacemaker_everywhere(backend)
+
+
+async def test_paused_guest_shuts_down_cleanly_and_no_pacemaker_starts_at_boot(backend, context):
+    guest = backend.world.guest("web1")
+    backend.world.execute(["virsh", "suspend", "web1"])
+    await backend.advance(1)
+    await shut_down(context, Depth.PACEMAKER)
+    assert guest.clean_boot == guest.boots
+    assert not any(host.cluster_enabled for host in backend.world.state.hosts.values())
+
+
+async def test_paused_guest_is_not_resumed_for_a_shutdown_that_is_refused(backend, context):
+    backend.world.execute(["virsh", "suspend", "web1"])
+    await backend.advance(1)
+    await require_refusal(context, lambda: backend.predict_also("stopped", START), "would start")
+
+
+async def test_silence_does_not_prove_the_end_of_an_update(backend):
+    backend.cut_off("bravo")
+    assert await list_still_updating(backend, ["alpha", "bravo"]) == ["bravo"]

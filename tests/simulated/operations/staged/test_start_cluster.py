@@ -1,24 +1,29 @@
 """The start of a cluster leaves a VM stopped if starting it could do harm."""
 
+from contextlib import suppress
 from functools import partial
 
 import pytest
 
+from backends.clusters.simulated.domains import start_by_hand
+from backends.clusters.simulated.probes import config_file
 from backends.model.commands import node_commands, resource_commands
 from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
+from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.shutdown import SHUTDOWN, ResourceMark, Stamp
+from backends.model.shutdown import SHUTDOWN, NodeMark, ResourceMark, Stamp
 from backends.operations.checks.census import DOMAINS
 from backends.operations.workflows.power.edits import list_homes
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
+from backends.operations.workflows.power.start import leftovers
 from backends.operations.workflows.power.start.plan import StartOptions
 from backends.operations.workflows.power.start.proposal import propose_start
 from support.operations.scene import typed
-from support.operations.states import NO_LIBVIRT, with_node
+from support.operations.states import NO_LIBVIRT, hold, with_node, with_records, with_vm
 from support.storage.replicas import on_drbd, split
-from support.workflow_helpers import confirm_and_run
+from support.workflow_helpers import confirm_and_run, written
 
 
 @pytest.fixture(autouse=True)
@@ -120,3 +125,62 @@ async def test_start_ends_at_a_shutdown_that_is_newer_than_its_plan(backend, con
     with pytest.raises(WorkflowFailed, match="a newer shutdown"):
         await confirm_and_run(proposal)
     assert len(list_down(backend)) == 3
+
+
+async def test_vm_does_not_start_without_its_definition_nor_does_its_dependent(backend, context):
+    backend.world.guest("web2").after = ("web1",)
+    path = config_file(backend.world.guest("web1"))
+    backend.answers["alpha", "missing files"] = ProbeResult(0, path)
+    with pytest.raises(WorkflowFailed, match=r"is missing on alpha.*web1 has to start first"):
+        await start(context)
+    assert list_down(backend) == {"web1", "web2"}
+
+
+async def test_vm_does_not_overfill_a_node_that_the_plan_did_not_foresee(backend, context):
+    proposal = await propose(context)
+    for host in backend.world.state.hosts.values():
+        host.memory_bytes = 1 << 20
+    backend.world.state.hosts["alpha"].standby = True
+    await backend.advance(5)
+    with pytest.raises(WorkflowFailed, match="too little free memory"):
+        await confirm_and_run(proposal)
+    assert list_down(backend) == {"web1"}
+
+
+@pytest.mark.parametrize(
+    ("domain", "event", "is_started"),
+    [
+        ("shop", lambda _: None, True),
+        ("shop", lambda backend: start_by_hand(backend.world.state, "shop", "bravo"), False),
+        ("shop", lambda backend: backend.cut_off("bravo"), False),
+        (
+            "web1",
+            lambda backend: backend.answers.update({("alpha", "missing files"): NO_ANSWER}),
+            False,
+        ),
+    ],
+    ids=["off", "runs elsewhere", "may run elsewhere", "has a resource by now"],
+)
+async def test_guest_without_a_resource_is_never_started_twice(
+    backend, context, domain, event, is_started
+):
+    typed(backend, *node_commands.mark_for_shutdown(NodeMark("alpha", guests=(domain,))).argv)
+    await backend.refresh()
+    event(backend)
+    with suppress(WorkflowFailed):
+        await start(context)
+    assert any(each.startswith("virsh") for each in written(backend)) is is_started
+
+
+@pytest.mark.parametrize(
+    ("life", "vm", "is_reverted"),
+    [
+        (Life.ABANDONED, {}, True),
+        (Life.RUNNING, {}, False),
+        (Life.ABANDONED, {"nodes": ("alpha",)}, False),
+        (Life.ABANDONED, {"own_target_role": None}, False),
+    ],
+)
+async def test_only_abandoned_settings_of_stopped_vms_are_reverted(backend, life, vm, is_reverted):
+    cluster = with_records(with_vm(backend.cluster, **vm), hold("web1", "web1", life=life))
+    assert bool(leftovers._list_edits(cluster)) is is_reverted

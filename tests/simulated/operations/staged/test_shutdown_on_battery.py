@@ -1,0 +1,183 @@
+"""A shutdown with a deadline takes nothing from a guest early, and gets no node fenced."""
+
+import math
+from contextlib import suppress
+from functools import partial
+
+import pytest
+
+from backends.clusters.simulated.domains import start_by_hand
+from backends.doctor.checks.storage import sanlock
+from backends.model.errors import CommandFailed, WorkflowFailed
+from backends.model.findings import NO_ANSWER, NOT_ASKED, ProbeResult
+from backends.model.replace import replace
+from backends.operations.checks.census import DOMAINS, PROCESSES
+from backends.operations.workflows.power.deadline.clock import attempt
+from backends.operations.workflows.power.deadline.domain_states import (
+    HALTED,
+    Sight,
+    read_domain_states,
+)
+from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.proposal import propose_in_time
+from backends.operations.workflows.power.shutdown.node_survey import DLM
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from support.operations.states import UNCLEAN, with_node, with_vm
+from support.pacemaker import cibs
+from support.workflow_helpers import confirm_and_run, written
+
+
+async def shut_down(context, depth=Depth.PACEMAKER):
+    """Give the guests 40 s, and return the outcome."""
+    outcome = Outcome()
+    proposal = await propose_in_time(context, ShutdownOptions(depth, within_s=60), outcome)
+    with suppress(WorkflowFailed):
+        await confirm_and_run(proposal)
+    return outcome
+
+
+def count_sent(backend, text):
+    return sum(text in each for each in written(backend))
+
+
+def has_storage(backend):
+    return bool(backend.cluster.resource("shared-storage-mount").roles)
+
+
+def fail():
+    raise CommandFailed("the job has failed")
+
+
+@pytest.mark.parametrize("depth", list(Depth))
+async def test_shutdown_goes_as_far_as_asked_and_no_further(backend, context, depth):
+    outcome = await shut_down(context, depth)
+    assert outcome.is_success and not outcome.forced and not backend.cluster.records
+    assert has_storage(backend) is (depth is Depth.GUESTS)
+    for command in ("disable pacemaker", "stop pacemaker", "stop corosync"):
+        assert count_sent(backend, command) == (3 if depth >= Depth.PACEMAKER else 0)
+    assert written(backend).count("systemctl poweroff") == (3 if depth is Depth.NODES else 0)
+
+
+async def test_only_a_guest_that_never_shuts_down_is_forced_off(backend, context):
+    slow, booting, deaf = map(backend.world.guest, ("web1", "web2", "db-primary"))
+    slow.stop_timeout_s, slow.shutdown_s = 15, 25
+    booting.booted_at = backend.world.state.now + 10
+    deaf.shutdown_s = math.inf
+    backend.world.state.touch(slow)
+    await backend.advance(1)
+    assert (await shut_down(context, Depth.GUESTS)).forced == ["db-primary"]
+
+
+async def test_vm_without_libvirt_stops_without_a_fencing(backend, context):
+    backend.world.stop_libvirt("bravo")
+    outcome = await shut_down(context, Depth.STORAGE)
+    assert outcome.is_success and not outcome.forced
+    assert not backend.world.state.fencing and not backend.cluster.failures
+
+
+async def test_storage_stops_after_an_unmanaged_guest(backend, context):
+    backend.world.execute(["crm_resource", "-r", "web1", "-m", "-p", "is-managed", "-v", "false"])
+    await backend.refresh()
+    assert (await shut_down(context, Depth.STORAGE)).is_success
+    assert not backend.cluster.vm("web1").nodes
+
+
+async def test_storage_and_pacemaker_stay_under_a_guest_that_survives(backend, context):
+    backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web2\n")
+    outcome = await shut_down(context, Depth.NODES)
+    assert outcome.still_running == ["web2"]
+    assert has_storage(backend) and not count_sent(backend, "stop pacemaker")
+    assert count_sent(backend, "poweroff --force") == 3
+
+
+@pytest.mark.parametrize("answer", [ProbeResult(0, "gfs\n"), NO_ANSWER])
+async def test_corosync_stays_if_dlm_may_have_a_lockspace(backend, context, answer):
+    backend.answers["bravo", DLM.name] = answer
+    await shut_down(context)
+    assert count_sent(backend, "stop pacemaker") and not count_sent(backend, "stop corosync")
+
+
+async def test_corosync_stays_for_a_node_that_has_fallen_silent(backend, context):
+    backend.before_sending("stop the VMs", lambda: backend.cut_off("bravo"))
+    assert (await shut_down(context)).doubtful_nodes == ["bravo"]
+    assert count_sent(backend, "stop pacemaker") and not count_sent(backend, "stop corosync")
+
+
+async def test_pacemaker_that_does_not_stop_keeps_corosync_and_its_time(backend, context):
+    backend.before_sending("systemctl stop pacemaker", fail)
+    await shut_down(context, Depth.NODES)
+    assert not count_sent(backend, "stop corosync") and not count_sent(backend, "poweroff --force")
+
+
+async def test_minority_writes_nothing_to_its_cib(backend, context):
+    backend.show(lambda now: with_node(replace(now, quorum=False), "bravo", **UNCLEAN))
+    await shut_down(context)
+    assert {each.split()[0] for each in written(backend)} <= {"virsh", "systemctl"}
+
+
+async def test_pacemaker_stays_enabled_if_the_marks_may_be_lost(backend, context):
+    backend.show(partial(replace, quorum=False))
+    await shut_down(context)
+    assert backend.cluster.shutdown.nodes and not count_sent(backend, "systemctl disable")
+
+
+@pytest.mark.parametrize("step", ["stop the VMs", "stop storage", "systemctl poweroff"])
+async def test_step_that_fails_is_repeated(backend, context, step):
+    backend.before_sending(step, fail)
+    assert (await shut_down(context, Depth.NODES)).is_success
+    assert not has_storage(backend) and count_sent(backend, "systemctl poweroff") == 3
+
+
+@pytest.mark.parametrize(("directory", "is_left"), [("/vm", True), ("/other", False)])
+async def test_only_a_lockspace_that_would_be_unmounted_is_left(
+    backend, context, directory, is_left
+):
+    agent = 'class="ocf" provider="heartbeat" type="Filesystem"'
+    backend.configure("resources", cibs.vm("fs", None, "", {"directory": directory}, agent))
+    backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(0, "s space:2:/vm/leases:0\n")
+    moments = []
+
+    def leave():
+        moments.append((has_storage(backend), bool(backend.world.guest("web2").runs_on)))
+        backend.answers.clear()
+
+    backend.before_sending("rem_lockspace", leave)
+    await shut_down(context, Depth.STORAGE)
+    assert moments == ([(True, False)] if is_left else [])
+
+
+async def test_guest_without_a_resource_is_remembered_on_its_own_node(backend, context):
+    start_by_hand(backend.world.state, "shop", "bravo")
+    await shut_down(context)
+    assert {m.node: m.guests for m in backend.cluster.shutdown.nodes if m.guests} == {
+        "bravo": ("shop",)
+    }
+
+
+async def test_guest_that_may_have_a_resource_is_left_to_pacemaker(backend, context):
+    backend.world.guest("web2").domain = "shop"
+    backend.show(lambda now: with_vm(now, "web2", domain=None))
+    await shut_down(context)
+    assert backend.cluster.shutdown.node("bravo").guests == ()
+
+
+@pytest.mark.parametrize(
+    ("listing", "has_libvirt"), [(NO_ANSWER, True), (NOT_ASKED, False), (ProbeResult(1), False)]
+)
+async def test_libvirt_that_is_only_slow_is_not_taken_for_down(backend, listing, has_libvirt):
+    backend.answers["bravo", DOMAINS.name] = listing
+    assert (await read_domain_states(backend, "bravo")).has_libvirt is has_libvirt
+
+
+async def test_node_tells_of_paused_guests_and_of_pacemaker(backend):
+    backend.answers["bravo", HALTED.name] = ProbeResult(0, "paused (user)\tweb2\n")
+    backend.answers["bravo", PROCESSES.name] = ProbeResult(0, "7 pacemaker-controld\n")
+    expected = Sight({"web2": "paused (user)"}, has_pacemaker=True)
+    assert await read_domain_states(backend, "bravo") == expected
+
+
+async def test_bug_in_one_step_does_not_end_the_shutdown():
+    async def step():
+        raise KeyError("web1")
+
+    assert "KeyError" in await attempt(step())
