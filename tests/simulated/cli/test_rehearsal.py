@@ -171,6 +171,14 @@ def test_rehearsal_fails_if_a_node_is_out_of_reach(site, monkeypatch, is_denied,
     assert site.rehearse()[0]["reaches"] is None
 
 
+def test_rehearsal_leaves_a_node_out_only_if_pacemaker_says_that_it_is_off(site):
+    site.world.kill("bravo")
+    site.world.advance(120)
+    assert "absent-node" in list_kinds(site.rehearse("--within 30m")[0])
+    site.world.stop_pacemaker_answers("it sent nothing")
+    assert "silent-node" in list_kinds(site.rehearse("--within 30m", REFUSED)[0])
+
+
 def test_rehearsal_fails_without_permission(site, monkeypatch):
     async def forbid(_backend, _commands):
         raise NotPermitted("sudo does not allow it")

@@ -53,6 +53,8 @@ async def rehearse(proposal: ShutdownProposal, given: ChangeOptions) -> Shutdown
     try:
         if backend.cluster.stale_pacemaker() is None:
             await backend.require_permission(plan.commands)
+        elif not backend.cluster.shutdown:
+            plan = replace(plan, obstacles=tuple(map(_doubt_absence, plan.obstacles)))
     except NotPermitted as error:
         plan = add_obstacles(plan, [Obstacle(Kind.NOT_PERMITTED, error.text)])
         texts.append(with_reason("the shutdown would fail", error.text))
@@ -62,6 +64,13 @@ async def rehearse(proposal: ShutdownProposal, given: ChangeOptions) -> Shutdown
         plan=plan,
         briefing=replace(proposal.briefing, effects=(*remarks, *proposal.briefing.effects)),
     )
+
+
+def _doubt_absence(obstacle: Obstacle) -> Obstacle:
+    """Without Pacemaker's answer, a node that does not answer may be up, and full of guests."""
+    if obstacle.kind is not Kind.ABSENT_NODE:
+        return obstacle
+    return replace(obstacle, kind=Kind.SILENT_NODE, handling=None)
 
 
 def _list_consents(proposal: ShutdownProposal, given: ChangeOptions) -> Iterator[Obstacle]:
