@@ -154,6 +154,7 @@ MARKS = ResourceMark("drbd", ("alpha",), ("alpha",)), ResourceMark("web1", ("alp
         (with_resources(HEALTHY, READY), []),
         (with_node(WITHOUT_STORAGE, "alpha", **STANDBY), []),
         (WITHOUT_STORAGE, ["drbd"]),
+        (with_resources(HEALTHY, service("drbd", managed=False)), []),
         (with_resources(HEALTHY, replace(READY, failed=True)), ["drbd"]),
         (replace(with_resources(HEALTHY, READY), busy_resources=("drbd",)), ["drbd"]),
         (with_resources(HEALTHY, CLONE, service("drbd", parent="clone")), ["drbd on alpha"]),
@@ -252,3 +253,10 @@ def test_pacemaker_that_was_disabled_at_boot_stays_so():
 
 def test_vm_starts_after_those_that_it_needs():
     assert readiness.plan_batches(["app", "db"], {"app": {"db": False}}, 1) == [["db"], ["app"]]
+
+
+def test_storage_that_has_moved_since_its_vms_stopped_keeps_its_earlier_place():
+    cluster = with_resources(with_vm(HEALTHY, own_target_role="stopped"), service("drbd", "bravo"))
+    assert "nodes=alpha promoted=alpha" in str(
+        edits.stop_services(marked(cluster, *MARKS), OWNER)[0]
+    )

@@ -1,7 +1,6 @@
 """A shutdown with a deadline takes nothing from a guest early, and gets no node fenced."""
 
 import math
-from contextlib import suppress
 from functools import partial
 
 import pytest
@@ -22,6 +21,7 @@ from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.node_survey import DLM
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from support.operations.scene import HookedWriter
 from support.operations.states import UNCLEAN, with_node, with_vm
 from support.pacemaker import cibs
 from support.workflow_helpers import confirm_and_run, written
@@ -31,8 +31,12 @@ async def shut_down(context, depth=Depth.PACEMAKER):
     """Give the guests 40 s, and return the outcome."""
     outcome = Outcome()
     proposal = await propose_in_time(context, ShutdownOptions(depth, within_s=60), outcome)
-    with suppress(WorkflowFailed):
+    try:
         await confirm_and_run(proposal)
+    except WorkflowFailed:
+        assert not outcome.is_success
+    else:
+        assert outcome.is_success
     return outcome
 
 
@@ -181,3 +185,13 @@ async def test_bug_in_one_step_does_not_end_the_shutdown():
         raise KeyError("web1")
 
     assert "KeyError" in await attempt(step())
+
+
+async def test_vms_are_disabled_even_if_their_protection_is_rejected(backend, context):
+    async def reject(command):
+        if "on-fail" in str(command):
+            fail()
+
+    backend.writer = HookedWriter(backend.writer, reject)
+    await shut_down(context, Depth.GUESTS)
+    assert all(vm.is_disabled for vm in backend.cluster.vms)

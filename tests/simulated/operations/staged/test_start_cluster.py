@@ -25,6 +25,8 @@ from support.operations.states import NO_LIBVIRT, hold, with_node, with_records,
 from support.storage.replicas import on_drbd, split
 from support.workflow_helpers import confirm_and_run, written
 
+ABANDONED = {"cause": "web1", "life": Life.ABANDONED}
+
 
 @pytest.fixture(autouse=True)
 async def shut_down(context):
@@ -173,14 +175,37 @@ async def test_guest_without_a_resource_is_never_started_twice(
 
 
 @pytest.mark.parametrize(
-    ("life", "vm", "is_reverted"),
+    ("owner", "vm", "is_reverted"),
     [
-        (Life.ABANDONED, {}, True),
-        (Life.RUNNING, {}, False),
-        (Life.ABANDONED, {"nodes": ("alpha",)}, False),
-        (Life.ABANDONED, {"own_target_role": None}, False),
+        (ABANDONED, {}, True),
+        ({**ABANDONED, "life": Life.RUNNING}, {}, False),
+        ({**ABANDONED, "cause": "web2"}, {}, False),
+        (ABANDONED, {"nodes": ("alpha",)}, False),
+        (ABANDONED, {"own_target_role": None}, False),
     ],
 )
-async def test_only_abandoned_settings_of_stopped_vms_are_reverted(backend, life, vm, is_reverted):
-    cluster = with_records(with_vm(backend.cluster, **vm), hold("web1", "web1", life=life))
+async def test_only_abandoned_settings_of_stopped_vms_are_reverted(backend, owner, vm, is_reverted):
+    cluster = with_records(with_vm(backend.cluster, **vm), hold("web1", **owner))
     assert bool(leftovers._list_edits(cluster)) is is_reverted
+
+
+async def test_marks_of_a_later_release_start_nothing(backend, context):
+    proposal = await propose(context)
+    backend.show(lambda now: replace(now, shutdown=replace(now.shutdown, unreadable=("fs",))))
+    assert "later release" in (await propose(context)).refusal
+    with pytest.raises(WorkflowFailed, match="later release"):
+        await confirm_and_run(proposal)
+    assert len(list_down(backend)) == 3
+
+
+async def test_boot_starts_no_vm_of_a_planned_shutdown(backend, context):
+    await start(context, is_at_boot=True)
+    assert len(list_down(backend)) == len(list_homes(backend.cluster)) == 3
+
+
+async def test_no_vm_starts_while_an_unprobed_node_is_too_busy_to_answer(backend, context):
+    backend.show(partial(replace, startup_probes=False))
+    backend.cut_off("bravo", timed_out=True)
+    with pytest.raises(WorkflowFailed, match="did not start"):
+        await start(context)
+    assert len(list_down(backend)) == 3

@@ -73,6 +73,7 @@ async def test_wait_for_corosync_ends(backend, context, answer, is_at_boot):
     backend.answers["alpha", QUORUM.name] = answer
     await start(context, is_at_boot)
     assert count_running(backend) == 3
+    assert all(host.cluster_enabled for host in backend.world.state.hosts.values())
 
 
 async def test_operator_decides_about_a_node_that_corosync_does_not_reach(backend, context):
@@ -143,3 +144,11 @@ async def test_no_vm_starts_while_a_node_is_unclean(backend, context, step, is_a
         await start(context, is_at_boot)
     assert count_running(backend) == 0
     assert backend.cluster.shutdown.stamp.is_resumed is (step != PACEMAKER)
+
+
+async def test_start_at_boot_enables_no_vm_in_maintenance_mode(backend, context):
+    backend.show(lambda now: replace(now, maintenance=True))
+    with pytest.raises(WorkflowFailed, match="maintenance mode"):
+        await start(context, is_at_boot=True)
+    assert all(vm.is_disabled for vm in backend.cluster.vms)
+    assert not backend.cluster.shutdown.starts_by_itself
