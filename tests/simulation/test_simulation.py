@@ -114,8 +114,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "20 unstandby guest-off@9 replica-lures@14",
         "65 migrate hand-bans-it@9 target-silent@11",
         "82 clear copy-stalls@6 hand-bans-it@11 target-silent@13",
-        "92 migrate target-dies@3 replica-stale@5",
-        "150 undo hand-bans-it@3 copy-stalls@6",
+        "92 migrate target-dies@5 replica-stale@7",
+        "150 undo hand-bans-it@3",
         "275 unstandby source-dies@9 target-dies@16",
         "375 evacuate-standby hand-moves-other@3",
         "491 migrate-busy source-silent@4 replica-lures@13 hand-overtakes@15",
@@ -160,7 +160,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "392 prefer target-dies@6 replica-stale@8 source-dies@9",
         "593 unstandby hand-edits-it@8 replica-lures@10",
         "862 move copy-fails@9 killed-for-good@16",
-        "10658 migrate-tied copy-stalls@7 vmferry-moves-it@14 copy-fails@18",
+        "10658 migrate-tied copy-stalls@7 vmferry-moves-it@14",
         "12675 unstandby hand-overtakes@5",
         "1727 refresh source-dies@9",
         "91 clear hand-moves-it@8",
@@ -190,9 +190,11 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
     ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:
-    """Moments shift when vmferry changes, so a late disturbance may no longer come."""
-    result = run(Case.parse(case))
+    """Moments shift when vmferry changes, so a late disturbance may have to be renumbered."""
+    wanted = Case.parse(case)
+    result = run(wanted)
     assert not result.complaints, "\n".join(result.trace)
+    assert len(result.case.strikes) == len(wanted.strikes), f"it has run as {result.case}"
 
 
 def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(monkeypatch) -> None:
