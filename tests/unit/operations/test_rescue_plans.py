@@ -41,6 +41,7 @@ STUCK = migrating(phase=Phase.SWITCHING, **HELD)
         (with_records(migrating(**HELD), hold("web1", "db")), RescueMode.ABORT),
         (with_records(migrating(**HELD), ABANDONED), RescueMode.ABORT),
         (with_records(STUCK, hold("web1", "web1")), RescueMode.CUT),
+        (with_records(migrating(**HELD), record("web1")), RescueMode.ABORT),
         (with_records(STUCK, ABANDONED), RescueMode.RECOVER),
         (STUCK, RescueMode.RECOVER),
     ],
@@ -115,6 +116,10 @@ ARRIVED = with_vm(MOVED, node="bravo", nodes=("bravo",))
         (MOVED, {"keep": True}, False),
         (MOVED, {"shown": ()}, False),
         (MOVED, {"target": "charlie", "shown": MOVED.vm("web1").constraints}, False),
+        (with_records(MOVED, EVACUATION), {}, True),
+        (with_records(ARRIVED, EVACUATION), {"kind": "abort"}, True),
+        (with_records(ARRIVED, replace(EVACUATION, resource="db")), {}, True),
+        (with_records(ARRIVED, replace(EVACUATION, evacuates=None)), {}, True),
         (with_records(ARRIVED, EVACUATION), {}, False),
         (with_records(ARRIVED, replace(EVACUATION, displaced=None)), {}, True),
     ],
@@ -147,6 +152,21 @@ def test_abort_lifts_only_a_ban_that_has_caused_the_migration(cluster, node, cle
 def test_only_a_blocked_vm_that_nobody_holds_is_recovered_unasked(facts, is_due):
     vm = with_vm(HEALTHY, **BLOCKED | facts).vm("web1")
     assert (blocking_migration(vm) is not None) is is_due
+
+
+@pytest.mark.parametrize(
+    "change", [{"node": "charlie"}, {"expires": "2030-01-01"}, {"kind": ConstraintKind.BAN}]
+)
+def test_abort_leaves_the_other_constraints_of_the_vm_ahead(change):
+    other = replace(Constraint("cli-prefer-db", "db", "bravo", ConstraintKind.PREFER), **change)
+    cluster = with_vm(migrating(), "db", node="alpha", constraints=(other,))
+    assert not list_cleared(with_records(cluster, record("web1"), record("db", prefers="bravo")))
+
+
+@pytest.mark.parametrize(("moved", "cleared"), [("web1", ["web1"]), ("db", [])])
+def test_vm_at_rest_loses_its_constraint_only_if_a_move_has_set_it(moved, cleared):
+    cluster = with_records(preferring(HEALTHY, "web1", "bravo"), record(moved, prefers="bravo"))
+    assert list_cleared(cluster) == cleared
 
 
 FAILED = with_vm(HEALTHY, **BLOCKED)

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from backends.analysis.op_history import operation_key
+from backends.journal.intents import MoveIntent
 from backends.model.change import Hold
 from backends.model.cluster import (
     Constraint,
@@ -34,11 +35,13 @@ from backends.model.record import Life
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.checks.turns import Companions
+from backends.operations.outcome import Claim
 from backends.operations.progress import Stage
 from backends.operations.supervising.rescue import guard, hand_back, holds, jobs, location, recovery
 from backends.operations.supervising.rescue.absence import is_absent_everywhere
 from backends.operations.supervising.rescue.location import MaintenanceEnded
 from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.objections import is_guarded
 from backends.operations.supervising.rescue.plan import list_causes, plan_rescue
 from backends.operations.supervising.rescue.sequence import finish_rescue
 from backends.operations.supervising.rescue.start import rescue
@@ -74,10 +77,13 @@ from support.operations.states import (
     UNCLEAN,
     hold,
     migrating,
+    service,
     with_node,
     with_records,
+    with_resources,
     with_vm,
 )
+from support.waiting import until
 
 GUARDED = with_vm(HEALTHY, **HELD)
 FAILED = with_vm(HEALTHY, **BLOCKED)
@@ -107,11 +113,13 @@ def set_guard(cluster):
 def backend(monkeypatch):
     """Each command has its usual effect, and a probe finds web1 on alpha."""
 
-    async def settle_at_once(*_):
-        pass
+    async def settle(_, vms):
+        await until(
+            lambda: not any(location.is_pending(backend.cluster.vm(n)) for n in vms), "rest"
+        )
 
     for module in (hand_back, holds, recovery):
-        monkeypatch.setattr(module, "wait_until_settled", settle_at_once)
+        monkeypatch.setattr(module, "wait_until_settled", settle)
     monkeypatch.setattr(hand_back, "examine_release", ScriptedCluster.examine_release)
     backend = ScriptedCluster()
     backend.after(HOLD, set_guard)
@@ -355,6 +363,21 @@ async def test_absence_needs_the_word_of_every_node(backend, fact, value):
     assert not await is_absent_everywhere(backend, web1(backend))
 
 
+async def test_guest_on_a_lost_node_is_recognized_by_its_domain(backend, run):
+    backend.cluster = with_node(with_vm(GUARDED, id="shop", domain="web1"), "alpha", **OFFLINE)
+    backend.after(history_commands.reprobe("shop"), probed(vm="shop"))
+    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+        await locate(run, replace(GUARDING, vm="shop"))
+
+
+@pytest.mark.parametrize(("target", "waits"), [({}, True), (OFFLINE, False)])
+async def test_aborted_job_gets_more_time_if_its_target_is_up(backend, run, target, waits):
+    backend.cluster = with_node(GUARDED, "bravo", **target)
+    backend.job = backend.job_after_abort = COPY_JOB
+    assert await is_waiting(locate(run, aborts_job=True), 100) is waits
+    assert backend.sent.count(ABORT_JOB) == 1
+
+
 # Handing the VM back
 
 
@@ -514,6 +537,7 @@ async def test_guard_also_holds_a_companion_that_has_reached_the_target(
     backend.safeguards = Safeguards((PROTECTION,), companions=(Companions(("web1", tied)),))
     assert await is_waiting(finish_rescue(run, GUARDING))
     assert (HOLD_DB in backend.sent) is is_held
+    assert bool(holds.list_remaining_holds(run)) is is_held
 
 
 @pytest.mark.parametrize("is_late", [True, False])
@@ -543,7 +567,9 @@ async def test_hold_that_needs_the_vm_ends_after_the_guard(backend, run):
     assert backend.sent[-2:] == [RELEASE, DB.end]
 
 
-@pytest.mark.parametrize(("records", "sent"), [([], []), ([hold("db", "web1")], [DB.end])])
+@pytest.mark.parametrize(
+    ("records", "sent"), [([hold("ip", "web1")], []), ([hold("db", "web1")], [DB.end])]
+)
 async def test_hold_that_a_colleague_has_made_their_own_stays(backend, run, records, sent):
     cluster = with_vm(HEALTHY, "db", maintenance=True, own_maintenance="true")
     backend.cluster = with_records(cluster, *records)
@@ -556,6 +582,43 @@ async def test_arrival_of_another_vm_is_finished_before_the_probe(backend, run):
     backend.cluster = replace(FAILED, migrations=(replace(TRIP_OF_DB, phase=Phase.STOPPING),))
     await finish_rescue(run, RECOVERING)
     assert backend.sent[1:3] == [history_commands.clear_node_history("db", "bravo"), PROBE]
+
+
+async def test_stop_that_begins_by_itself_is_not_replaced_by_a_probe(backend, run):
+    backend.cluster = replace(FAILED, migrations=(replace(TRIP_OF_DB, phase=Phase.STOPPING),))
+    backend.later(1, lambda _: FAILED)
+    await location.finish_arrivals(run)
+    assert not backend.sent
+
+
+async def test_rescue_waits_for_the_probe_that_finishes_an_arrival(backend, run):
+    backend.cluster = replace(FAILED, migrations=(replace(TRIP_OF_DB, phase=Phase.STOPPING),))
+    assert await is_waiting(location.finish_arrivals(run))
+
+
+async def test_hold_of_a_service_has_to_be_seen_to_end(backend, run):
+    backend.cluster = with_resources(HEALTHY, service("ip", "alpha", **HELD))
+    holds.record_holds(run.entry, [Hold("ip")])
+    with pytest.raises(WorkflowFailed, match="ip is still in maintenance"):
+        await asyncio.wait_for(holds.end_holds(run, GUARDING), 60)
+
+
+async def test_rescue_waits_for_the_migration_that_the_end_of_a_hold_causes(backend, run):
+    backend.cluster, backend.predict = with_vm(HEALTHY, "db", **HELD), lambda _: [MIGRATE_DB]
+    backend.after(DB.end, partial(with_vm, name="db", **MANAGED, history=(PENDING_COPY,)))
+    holds.record_holds(run.entry, [DB])
+    assert await is_waiting(holds.end_holds(run, GUARDING))
+
+
+@pytest.mark.parametrize(("actions", "error"), [([], None), ([STOP_DB], WorkflowFailed)])
+async def test_no_hold_is_forgotten_if_a_colleague_has_ended_the_guard(
+    backend, run, actions, error
+):
+    backend.cluster, backend.predict = with_vm(HEALTHY, "db", **HELD), lambda _: actions
+    holds.record_holds(run.entry, [DB])
+    with raising(error):
+        await hand_back.report_ended_maintenance(run, GUARDING)
+    assert backend.sent == ([] if error else [DB.end])
 
 
 DB_COPIES = replace(FAILED, migrations=(TRIP_OF_DB,))
@@ -721,6 +784,64 @@ async def test_two_rescues_do_not_probe_at_once(backend, run):
     assert (PROBE in backend.sent) != (PROBE_DB in backend.sent)
 
 
+async def test_maintenance_mode_that_a_colleague_has_just_set_stays(backend, run):
+    backend.cluster = with_vm(FAILED, maintenance=True, own_maintenance="true")
+    await finish_rescue(run, RECOVERING)
+    assert web1(backend).maintenance
+
+
+async def test_resumed_rescue_ends_its_own_guard_without_delay(backend, run):
+    backend.cluster = GUARDED
+    backend.after(HOLD)
+    run.entry.note(Stage.GUARDING, "guarding")
+    assert not await is_waiting(finish_rescue(run, RECOVERING))
+    assert backend.sent[-1] == RELEASE
+
+
+@pytest.mark.parametrize(
+    ("vm", "before", "is_guard"), [("db", None, True), ("db", "true", False), ("ip", None, False)]
+)
+def test_guard_without_a_record_is_known_from_the_journal(run, vm, before, is_guard):
+    cluster = with_vm(HEALTHY, "db", maintenance=True, own_maintenance="true")
+    with run.begin(replace(GUARDING, vm=vm, maintenance=before)):
+        assert is_guarded(run.journal, cluster, cluster.vm("db")) is is_guard
+
+
+@pytest.mark.parametrize(("facts", "waits"), [({}, False), (HELD, True), (BLOCKED, True)])
+async def test_abort_under_a_guard_succeeds_once_the_vm_is_handed_back(backend, run, facts, waits):
+    backend.cluster, backend.job = with_records(migrating(**HELD), hold("web1", "web1")), COPY_JOB
+    backend.after(ABORT_JOB, lambda _: with_vm(HEALTHY, **facts))
+    assert await is_waiting(rescue(run, "web1", RescueMode.ABORT)) is waits
+
+
+async def test_copy_from_a_node_in_standby_can_be_guarded_and_keep_its_constraint(backend, run):
+    backend.cluster = with_node(migrating(constraints=(PREFER,)), "alpha", **STANDBY)
+    backend.later(5, fail_the_copy)
+    await rescue(run, "web1", RescueMode.GUARD, keep=True)
+    assert backend.sent == [HOLD, PROBE, RELEASE]
+
+
+async def test_plan_shows_the_constraints_that_it_removes(backend):
+    backend.cluster = with_vm(FAILED, constraints=(BAN,))
+    assert (await plan_rescue(backend, web1(backend), RescueMode.RECOVER)).shown == (BAN,)
+
+
+@pytest.mark.parametrize(
+    "cluster", [with_vm(FAILED, found_on=("bravo",)), with_vm(HEALTHY, **ON_BRAVO)]
+)
+async def test_release_is_judged_by_where_the_guest_ran_last(backend, run, monkeypatch, cluster):
+    nodes = []
+
+    async def examine(_, release):
+        nodes.append(release.guard.last_node)
+        return await backend.examine_release(release)
+
+    monkeypatch.setattr(hand_back, "examine_release", examine)
+    backend.cluster = cluster
+    await finish_rescue(run, RECOVERING)
+    assert nodes == ["bravo"]
+
+
 # What the supervisor does without asking
 
 
@@ -763,6 +884,61 @@ def test_automatic_rescue_leaves_the_constraints_of_others(
 ):
     backend.cluster, backend.sent = with_vm(FAILED, constraints=(constraint,)), sent
     assert bool(list_causes(run, web1(backend))) is is_removed
+
+
+@pytest.mark.parametrize("is_move", [True, False])
+@pytest.mark.parametrize(("confirmed", "error"), [((), WorkflowFailed), (("db",), None)])
+async def test_guard_has_the_consent_of_its_operation(backend, run, is_move, confirmed, error):
+    trip = {"vm": "web1", "source": "alpha", "target": "bravo", "calls": (), "removed": ()}
+    claim = Claim(**trip, confirmed=confirmed, judge=None, is_move=is_move)
+    backend.cluster, backend.predict = FAILED, predicting(RELEASE, STOP_DB)
+    with raising(error):
+        await guard.guard_copy(run, web1(backend), claim, lambda: None)
+    is_operation_open = bool([*run.journal.unfinished(backend.cluster)])
+    assert is_operation_open is not is_move
+
+
+@pytest.mark.parametrize(
+    ("moved", "node", "causes"),
+    [("web1", "bravo", (BAN,)), ("web1", "alpha", ()), ("db", "bravo", ())],
+)
+def test_obstacles_of_a_move_go_only_if_the_guest_has_arrived(backend, run, moved, node, causes):
+    backend.cluster = with_vm(FAILED, found_on=(node,))
+    with run.begin(MoveIntent(vm=moved, source="alpha", target="bravo", removed=(BAN,))) as move:
+        assert list_causes(move, web1(backend)) == causes
+
+
+async def test_refused_recovery_is_tried_again_once_the_cluster_is_calm(backend, run):
+    backend.cluster = with_node(FAILED, "charlie", **UNCLEAN)
+    backend.predict = lambda _: [STOP_DB] if backend.cluster.node("charlie").unclean else []
+    backend.later(5, lambda _: FAILED)
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert backend.sent == [HOLD, PROBE, RELEASE]
+
+
+async def test_recovery_does_not_inherit_the_consent_to_stop_a_guest(backend, run):
+    backend.cluster, backend.predict = FAILED, predicting(RELEASE, STOP_DB)
+    error = await recovery.recover(run.allowing(["db"]), web1(backend), FAILED_COPY)
+    assert "stays blocked" in error.what and not backend.sent
+
+
+async def test_recovery_waits_for_what_its_constraint_causes(backend, run):
+    backend.cluster = with_vm(FAILED, "db", history=(PENDING_COPY,))
+    backend.predict = lambda commands: [] if is_pinned(commands) else [MIGRATE]
+    assert await is_waiting(recovery.recover(run, web1(backend), FAILED_COPY))
+    assert HOLD not in backend.sent
+
+
+async def test_recovery_does_not_counter_a_cause_that_is_gone(backend, run):
+    causes = [
+        node_commands.standby("alpha", on=True),
+        constraint_commands.ban("web1", "alpha"),
+        node_commands.delete_standby("bravo"),
+    ]
+    backend.cluster = with_vm(FAILED, constraints=(replace(PREFER, node="charlie"),))
+    backend.sent = [*causes]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert backend.sent == [*causes, HOLD, PROBE, RELEASE]
 
 
 def is_pinned(commands):
