@@ -103,7 +103,11 @@ class Still:
 @asynccontextmanager
 async def still(picture: Picture) -> AsyncIterator[Still]:
     backend = SimulatedBackend(
-        *picture.cluster, seed=7, speed=0, scenario=picture.scenario, clock=lambda: NIGHT_S
+        *picture.cluster,
+        seed=picture.seed,
+        speed=0,
+        scenario=picture.scenario,
+        clock=lambda: NIGHT_S,
     )
 
     def clock() -> float:
@@ -121,7 +125,11 @@ async def still(picture: Picture) -> AsyncIterator[Still]:
 
 
 async def board(shot: Still) -> None:
-    """A colleague moves a VM; an old constraint and a load peak are there to be seen."""
+    shot.board.select("web1")
+
+
+async def move_by_hand(shot: Still) -> None:
+    """A colleague moves two VMs."""
     shot.backend.world.execute(("crm_resource", "--move", "--resource", "ldap", "--node", "alpha"))
     await shot.wait(40)
     shot.backend.world.execute(
@@ -150,11 +158,11 @@ async def drag(shot: Still) -> None:
 
 
 async def plan(shot: Still) -> None:
-    await shot.plan("web1", "charlie")
+    await shot.plan("web1", "bravo")
 
 
 async def migrating(shot: Still) -> None:
-    await shot.move("db-primary", "bravo")
+    await shot.move("web1", "bravo")
     await shot.pilot.press("i")
     while not any((each.percent or 0) > 60 for each in shot.board.cluster.migrations):
         await shot.wait(1)
@@ -187,7 +195,6 @@ async def doctor(shot: Still) -> None:
     """What makes migrations fail."""
     await shot.pilot.press("3", "tab")
     await shot.until(lambda: "examined" in shot.text())
-    await shot.pilot.press("down", "down")
 
 
 async def failover(shot: Still) -> None:
@@ -196,7 +203,7 @@ async def failover(shot: Still) -> None:
 
 
 async def logs(shot: Still) -> None:
-    await board(shot)
+    await move_by_hand(shot)
     await shot.wait(60)
     await shot.pilot.press("5")
     await shot.until(lambda: "migrate_to" in shot.text())
@@ -212,13 +219,15 @@ class Picture(NamedTuple):
     cluster: tuple[int, int] = (4, 18)
     """Nodes and VMs."""
     size: tuple[int, int] = (120, 32)
+    seed: int = 7
 
 
 PICTURES = {
     "drag": Picture(drag, cluster=(3, 12), size=(104, 30)),
-    "board": Picture(board),
-    "plan": Picture(plan, size=(80, 24)),
-    "migrating": Picture(migrating, cluster=(3, 12), size=(140, 32)),
+    # These three follow the first steps, on the cluster of `vmferry demo`.
+    "board": Picture(board, cluster=(4, 24), seed=1),
+    "plan": Picture(plan, cluster=(4, 24), size=(80, 24), seed=1),
+    "migrating": Picture(migrating, cluster=(4, 24), size=(140, 32), seed=1),
     "patch-day": Picture(patch_day, cluster=(8, 24), size=(80, 24)),
     "rolling-reboot": Picture(rolling_reboot),
     "doctor": Picture(doctor, "unfit"),
