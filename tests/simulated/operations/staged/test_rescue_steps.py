@@ -378,6 +378,19 @@ async def test_aborted_job_gets_more_time_if_its_target_is_up(backend, run, targ
     assert backend.sent.count(ABORT_JOB) == 1
 
 
+async def test_job_is_aborted_if_only_the_probe_reveals_its_source(backend, run):
+    backend.cluster, backend.job = GUARDED, COPY_JOB
+    backend.after(PROBE, probed("alpha", "bravo"), probed("alpha"))
+    await locate(run, replace(RECOVERING, source=None), aborts_job=True)
+    assert backend.sent == [PROBE, ABORT_JOB, PROBE]
+
+
+async def test_leftover_job_that_never_arrives_is_aborted_in_the_end(backend, run):
+    backend.cluster, backend.job = GUARDED, COPY_JOB
+    await asyncio.wait_for(locate(run), 2 * location.ENDED_WITHIN_S)
+    assert backend.sent == [ABORT_JOB, PROBE]
+
+
 # Handing the VM back
 
 
@@ -477,6 +490,15 @@ async def test_result_is_judged_only_once_the_vm_is_managed_and_at_rest(backend,
     backend.cluster = with_vm(HEALTHY, **facts)
     settling = hand_back.wait_until_stable(run, GUARDING, Hold("web1"), web1(backend), ())
     assert await is_waiting(settling) is waits
+
+
+@pytest.mark.parametrize("facts", [ON_BRAVO, STOPPED, {"target_role": "Stopped"}])
+async def test_result_waits_for_an_action_that_has_yet_to_begin(backend, run, monkeypatch, facts):
+    monkeypatch.setattr(hand_back, "wait_until_settled", lambda *_: asyncio.sleep(60))
+    backend.cluster = with_vm(HEALTHY, **facts)
+    settle = partial(hand_back.wait_until_stable, run, ABORTING, Hold("web1"), web1(backend))
+    assert await is_waiting(settle([MIGRATE]))
+    assert not await is_waiting(settle([]))
 
 
 # The other resources
