@@ -82,7 +82,8 @@ def test_gfs2_cluster_goes_down_on_battery_and_comes_back_by_itself():
         nodes = rack.machines.values()
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(install, rack), nodes))
-            list(pool.map(partial(follow_guide, rack), nodes))
+        for node in nodes:  # Two rehearsals at once are too much for emulated nodes.
+            follow_guide(rack, node)
         rack.alpha.wait_until("[ $(upsc -c rack@alpha | wc -l) = 2 ]")
         for node in nodes:
             assert_nut_is_confined(node)

@@ -200,7 +200,7 @@ def _is_unsettled(name: str | None, controller: Controller, cluster: Cluster) ->
 _EVERYWHERE = (
     Entry("Tab", "Next page"),
     Entry(".", "Menu: all actions"),
-    Entry(":", "Find, or stop web2"),
+    Entry(":", "Find, or a command"),
     Entry("/", "Filter"),
     Entry("i", "Details ({down} {up} scroll)"),
     Entry("n N", "Next problem"),
