@@ -52,7 +52,7 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
         State.WARNING,
         f"a move or a ban left {names}",
         "it is banned from other nodes: if its own node fails, it might not be started again. "
-        "Without the ban, Pacemaker may move or restart it at once: `vmferry clear VM` shows "
+        "Without the ban, Pacemaker may move or restart it at once; `vmferry clear VM` shows "
         "that first",
         vm=vm.id,
         fixes=some if keeps_some else Fix.of(*clearing_all(vm)),
