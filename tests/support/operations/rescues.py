@@ -11,8 +11,8 @@ from backends.model.commands import history_commands
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard
-from support.operations.scripted import HELD
-from support.operations.states import BLOCKED, FAILED_COPY, HEALTHY, with_vm
+from support.operations.scripted import HELD, OWN_RUN
+from support.operations.states import BLOCKED, FAILED_COPY, HEALTHY, hold, with_records, with_vm
 
 GUARDED = with_vm(HEALTHY, **HELD)
 FAILED = with_vm(HEALTHY, **BLOCKED)
@@ -32,6 +32,10 @@ PROTECTION = Safeguard("web1", 500, protect=True, dependents=("db",))
 
 def fail_the_copy(cluster):
     return replace(with_vm(cluster, history=(FAILED_COPY,)), migrations=())
+
+
+def set_guard(cluster):
+    return with_records(with_vm(cluster, **HELD), hold("web1", "web1", run=OWN_RUN))
 
 
 def web1(backend):

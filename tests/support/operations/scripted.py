@@ -69,6 +69,7 @@ class ScriptedCluster:
         self.urgent: list[Command] = []
         """The commands that would not have waited for the copies of other VMs."""
         self._effects: dict[str, list[Change]] = {}
+        self._unread: list[Change] = []
 
     def after(self, command: Command, *changes: Change) -> None:
         """Make the next of these changes each time that the command is sent. The last repeats."""
@@ -76,6 +77,10 @@ class ScriptedCluster:
 
     def later(self, seconds: float, change: Change) -> None:
         asyncio.get_running_loop().call_later(seconds, self.apply, change)
+
+    def on_refresh(self, change: Change) -> None:
+        """Make a change that shows only once the state is read again."""
+        self._unread.append(change)
 
     def apply(self, change: Change) -> None:
         self.cluster = change(self.cluster)
@@ -91,6 +96,8 @@ class ScriptedCluster:
         return seconds
 
     async def refresh(self) -> Cluster:
+        while self._unread:
+            self.apply(self._unread.pop(0))
         return self.cluster
 
     wait_for_answer = refresh

@@ -18,6 +18,12 @@ def add_local_nvram(monkeypatch, world, vm: str) -> None:
         host.tells[PLACES] = places(name, place(NVRAM, mount=("/dev/vda1", "ext4", "/")))
 
 
+def show_config_file(world, vm: str) -> None:
+    """Have each node describe this stopped guest, as a real one does from its config file."""
+    for host in world.state.hosts.values():
+        host.tells["domains"] = probes._domain(world.guest(vm))
+
+
 def _insert(monkeypatch, vm: str, xml: str, before: str) -> None:
     usual = probes._domain
 

@@ -1,5 +1,7 @@
 """Each fact that decides what a shutdown with a deadline does to a guest or its node."""
 
+import time
+
 import pytest
 
 from backends.model.cluster import Failure, HypervisorState, LibvirtStatus, Phase, VMState
@@ -7,6 +9,7 @@ from backends.model.record import Setting
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from backends.operations.workflows.power.deadline import policy, protection
+from backends.operations.workflows.power.deadline.clock import Clock
 from backends.operations.workflows.power.deadline.domain_states import Sight
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.timetable import Timetable, make_timetable
@@ -262,3 +265,7 @@ def test_protection_lasts_until_no_failure_can_fence(cluster, is_reverted, is_pr
     cluster = with_records(cluster, record("web1", Setting("on-fail", "block", operation="op")))
     assert bool(protection.list_spent_records(cluster)) is is_reverted
     assert any(protection.list_failure_probes(cluster)) is is_probed
+
+
+def test_time_before_the_run_counts_against_the_deadline():
+    assert Clock(300, began=time.monotonic() - TIMES.force_s).left_s(TIMES.force_s) == 0

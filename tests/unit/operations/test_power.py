@@ -4,7 +4,7 @@ from itertools import chain
 
 import pytest
 
-from backends.model.cluster import LibvirtStatus, NodeKind, PauseReason, VMState
+from backends.model.cluster import LibvirtStatus, NodeKind, Operation, PauseReason, VMState
 from backends.model.effects import meta_changed_by
 from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
@@ -12,7 +12,8 @@ from backends.model.shutdown import SHUTDOWN, NodeMark, ResourceMark, Shutdown
 from backends.operations.workflows.power import edits, nodes
 from backends.operations.workflows.power.shutdown import guests, preconditions
 from backends.operations.workflows.power.shutdown.obstacles import Kind
-from backends.operations.workflows.power.shutdown.options import Depth
+from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.shutdown.plan import ShutdownPlan, list_warnings
 from backends.operations.workflows.power.start import readiness
 from support.operations.states import (
     BLOCKED,
@@ -29,6 +30,7 @@ from support.operations.states import (
     with_resources,
     with_vm,
 )
+from support.pacemaker import cibs
 
 CLONE = Resource("clone", ResourceKind.CLONE)
 OWNER = record("")
@@ -260,3 +262,41 @@ def test_storage_that_has_moved_since_its_vms_stopped_keeps_its_earlier_place():
     assert "nodes=alpha promoted=alpha" in str(
         edits.stop_services(marked(cluster, *MARKS), OWNER)[0]
     )
+
+
+def test_vm_needs_what_it_is_colocated_with():
+    rule = '<rsc_colocation id="c" rsc="app" with-rsc="db" score="INFINITY"/>'
+    cib = cibs.cib(cibs.vm("app") + cibs.vm("db"), constraints=rule)
+    assert "db" in readiness.read_needs(cib)["app"]
+
+
+def test_start_leaves_reserved_storage_stopped():
+    cluster = marked(with_resources(HEALTHY, service("drbd", own_target_role="stopped")), *MARKS)
+    assert edits.start_services(cluster)
+    assert not edits.start_services(cluster, kept=["drbd"])
+
+
+SLOW_STOP = Operation("alpha", "stop", 4, 0, 0, 2.0, exec_ms=59_000)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "last", "forced"),
+    [
+        ((), SLOW_STOP, ["web1"]),
+        ((), replace(SLOW_STOP, exec_ms=58_000), []),
+        ((), replace(SLOW_STOP, task="migrate_to"), []),
+        ((SLOW_STOP,), SLOW_STOP, []),
+    ],
+)
+def test_guest_whose_stop_took_all_its_time_counts_as_forced_off(earlier, last, forced):
+    before = with_vm(HEALTHY, shutdown_limit_s=60, history=earlier)
+    assert guests.list_forced(before, with_vm(before, **STOPPED, history=(last,))) == forced
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "within_s", "warns"),
+    [(300, None, False), (5, None, True), (5, 600, False), (0, 600, True)],
+)
+def test_plan_warns_of_a_guest_that_gets_no_time_to_shut_down(limit_s, within_s, warns):
+    plan = ShutdownPlan(ShutdownOptions(within_s=within_s), serves_storage=False)
+    assert any(list_warnings(with_vm(HEALTHY, shutdown_limit_s=limit_s), plan, ["web1"])) is warns

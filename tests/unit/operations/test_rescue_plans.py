@@ -179,6 +179,7 @@ FAILED = with_vm(HEALTHY, **BLOCKED)
         (replace(FAILED, startup_probes=False), False),
         (replace(FAILED, pacemaker_version="1.1.16"), False),
         (with_records(FAILED, record("web1", Setting("is-managed", "false"))), False),
+        (with_records(FAILED, record("db", Setting("is-managed", "false"))), True),
         (with_vm(FAILED, state=VMState.STOPPING), False),
         (with_records(with_vm(HEALTHY, **HELD), ABANDONED), True),
         (with_records(with_vm(HEALTHY, **HELD), hold("web1", "web1")), False),

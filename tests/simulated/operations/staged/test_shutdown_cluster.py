@@ -8,9 +8,11 @@ import pytest
 from backends.clusters.simulated.domains import start_by_hand
 from backends.doctor.checks.storage import sanlock
 from backends.model.cluster import Fencing, VMState
+from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
     CommandFailed,
+    NotPermitted,
     Refused,
     TimedOut,
     VmferryError,
@@ -31,11 +33,13 @@ from backends.operations.workflows.power.shutdown.node_survey import (
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
 from backends.operations.workflows.reboot.boot_id import BOOT_ID
+from support.operations.scene import typed
 from support.operations.states import (
     MIGRATE,
     OFFLINE,
     SILENCE,
     START,
+    STOP,
     UNCLEAN,
     service,
     with_node,
@@ -43,6 +47,8 @@ from support.operations.states import (
     with_vm,
 )
 from support.pacemaker import cibs
+from support.storage.guest_state import add_transient_tpm
+from support.waiting import until
 from support.workflow_helpers import carry_out, confirm_and_run, written
 
 STOP_VMS, STOP_STORAGE = "stop the VMs", "stop storage"
@@ -411,3 +417,63 @@ async def test_paused_guest_is_not_resumed_for_a_shutdown_that_is_refused(backen
 async def test_silence_does_not_prove_the_end_of_an_update(backend):
     backend.cut_off("bravo")
     assert await list_still_updating(backend, ["alpha", "bravo"]) == ["bravo"]
+
+
+@pytest.mark.parametrize("within_s", [None, 600])
+async def test_loss_of_state_needs_consent_unless_the_power_fails(context, monkeypatch, within_s):
+    add_transient_tpm(monkeypatch, "web1")
+    proposal = await propose_shutdown(context, ShutdownOptions(within_s=within_s))
+    assert bool(proposal.stakes.losses) is (within_s is None)
+
+
+@pytest.mark.parametrize(("within_s", "kinds"), [(269, ["too-little-time"]), (270, [])])
+async def test_plan_tells_if_its_deadline_would_force_guests_off_early(context, within_s, kinds):
+    proposal = await propose_shutdown(context, ShutdownOptions(within_s=within_s))
+    assert [each.kind for each in proposal.plan.unhandled] == kinds
+
+
+async def test_no_guest_stops_if_the_login_may_not_finish_the_shutdown(backend, context):
+    async def deny_power_off(commands):
+        if any("poweroff" in each.argv for each in commands):
+            raise NotPermitted("this login may not power off")
+
+    proposal = await propose(context)
+    backend.require_permission = deny_power_off
+    with pytest.raises(NotPermitted):
+        await confirm_and_run(proposal)
+    assert not written(backend)
+
+
+async def test_consent_to_stop_the_guests_does_not_cover_the_stop_of_the_storage(backend, context):
+    def predict_a_stop_with_the_storage():
+        backend.predict_also(STORAGE, STOP)
+
+    backend.before_sending(STOP_VMS, predict_a_stop_with_the_storage)
+    with pytest.raises(WorkflowFailed, match="would immediately stop web1"):
+        await shut_down(context)
+    assert has_storage(backend)
+
+
+async def test_guest_that_arrives_paused_is_resumed_for_its_shutdown(backend, context):
+    guest = backend.world.guest("web1")
+    proposal = await propose(context, Depth.GUESTS)
+    guest.memory_bytes = 4 << 30
+    typed(backend, "crm_resource", "--move", "--resource", "web1", "--node", "bravo")
+    await until(lambda: backend.cluster.migrations, "the migration")
+    asyncio.get_running_loop().call_later(2, setattr, guest, "paused", True)
+    await confirm_and_run(proposal)
+    assert guest.clean_boot == guest.boots
+
+
+async def test_paused_guest_that_the_plan_has_left_out_is_not_resumed(backend, context):
+    guest = backend.world.guest("web1")
+    typed(backend, "virsh", "suspend", "web1")
+    typed(backend, *resource_commands.set_meta("web1", "is-managed", "false").argv)
+    await backend.advance(1)
+    proposal = await propose(context, Depth.GUESTS)
+    assert "web1" not in proposal.stakes.stopped
+    typed(backend, *resource_commands.delete_meta("web1", "is-managed").argv)
+    await backend.advance(1)
+    with pytest.raises(VmferryError, match="web1"):
+        await confirm_and_run(proposal)
+    assert guest.paused and not written(backend)

@@ -1,13 +1,16 @@
 """A shutdown with a deadline takes nothing from a guest early, and gets no node fenced."""
 
+import asyncio
 import math
+import time
 from functools import partial
 
 import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
 from backends.doctor.checks.storage import sanlock
-from backends.model.errors import CommandFailed, WorkflowFailed
+from backends.model.cluster import Failure, Fencing
+from backends.model.errors import BadAnswer, CommandFailed, WorkflowFailed
 from backends.model.findings import NO_ANSWER, NOT_ASKED, ProbeResult
 from backends.model.replace import replace
 from backends.operations.checks.census import DOMAINS, PROCESSES
@@ -21,8 +24,9 @@ from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.node_survey import DLM
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.reboot.boot_id import read_boot_id
 from support.operations.scene import HookedWriter
-from support.operations.states import UNCLEAN, with_node, with_vm
+from support.operations.states import UNCLEAN, service, with_node, with_resources, with_vm
 from support.pacemaker import cibs
 from support.workflow_helpers import confirm_and_run, written
 
@@ -195,3 +199,127 @@ async def test_vms_are_disabled_even_if_their_protection_is_rejected(backend, co
     backend.writer = HookedWriter(backend.writer, reject)
     await shut_down(context, Depth.GUESTS)
     assert all(vm.is_disabled for vm in backend.cluster.vms)
+
+
+def let_buttons_hang(backend, *domains):
+    async def hang(command):
+        if "shutdown" in command.argv and command.argv[-1] in domains:
+            await asyncio.Event().wait()
+
+    backend.writer = HookedWriter(backend.writer, hang)
+
+
+async def test_presses_of_the_power_button_that_hang_do_not_delay_the_forced_stop(backend, context):
+    names = [f"shop{number}" for number in range(5)]
+    for name in names:
+        start_by_hand(backend.world.state, name, "bravo")
+    let_buttons_hang(backend, *names)
+    outcome = await shut_down(context, Depth.STORAGE)
+    assert outcome.is_success and outcome.forced == names
+
+
+async def test_press_that_hangs_does_not_keep_another_guest_from_shutting_down(backend, context):
+    state = backend.world.state
+    start_by_hand(state, "shop", "bravo")
+    let_buttons_hang(backend, "shop")
+    asyncio.get_running_loop().call_later(10, start_by_hand, state, "late", "bravo")
+    assert (await shut_down(context, Depth.GUESTS)).forced == ["shop"]
+
+
+async def test_storage_waits_for_a_guest_that_appears_just_before_its_stop(backend, context):
+    guests, places_at_stop = [], []
+
+    async def fail_once_while_a_guest_starts(command):
+        if "stop storage" not in command.purpose:
+            return
+        if not guests:
+            guests.append(start_by_hand(backend.world.state, "late", "bravo"))
+            guests[0].shutdown_s = 15
+            await asyncio.sleep(3)
+            raise BadAnswer("the answer is cut off")
+        places_at_stop.append(guests[0].runs_on)
+
+    backend.writer = HookedWriter(backend.writer, fail_once_while_a_guest_starts)
+    outcome = await shut_down(context, Depth.STORAGE)
+    assert places_at_stop == [()] and not outcome.forced
+
+
+async def test_guest_is_not_asked_to_shut_down_before_its_turn(backend, context):
+    first = backend.world.guest("web2")
+    first.after, first.shutdown_s = ("web1",), 12
+    backend.world.guest("web1").shutdown_s = 10
+    backend.world.state.touch(first)
+    await backend.advance(1)
+    places = []
+    backend.before_sending("ask web1", lambda: places.append(first.runs_on))
+    await shut_down(context, Depth.GUESTS)
+    assert places == [()]
+
+
+async def test_resource_agent_goes_first_even_after_a_slow_write(backend, context):
+    async def delay(command):
+        if "stop the VMs" in command.purpose:
+            await asyncio.sleep(6)
+
+    for guest in backend.world.state.guests.values():
+        guest.shutdown_s = 1
+    backend.writer = HookedWriter(backend.writer, delay)
+    await shut_down(context, Depth.GUESTS)
+    assert not count_sent(backend, "shutdown --domain")
+
+
+async def test_order_that_stops_a_vm_without_libvirt_fences_no_node(backend, context):
+    async def keep_libvirt_down(command):
+        if "libvirtd" in command.argv:
+            fail()
+
+    backend.world.guest("web2").after = ("web1",)
+    backend.world.stop_libvirt("bravo")
+    backend.writer = HookedWriter(backend.writer, keep_libvirt_down)
+    await shut_down(context, Depth.GUESTS)
+    assert backend.cluster.vm("web2").stop_on_fail == "block"
+    assert not backend.world.state.fencing
+
+
+async def test_plan_that_hangs_takes_little_time_from_the_guests(backend, context):
+    backend.configuration = lambda: asyncio.sleep(60)
+    began = time.monotonic()
+    await propose_in_time(context, ShutdownOptions(within_s=60, began=began), Outcome())
+    assert time.monotonic() - began < 5
+
+
+async def test_outcome_names_the_harm_that_others_have_done(backend, context):
+    fencing = Fencing("charlie", "reboot", "success")
+    backend.before_sending("stop the VMs", lambda: backend.world.state.fencing.append(fencing))
+    backend.answers["bravo", "destroyed domains"] = ProbeResult(0, "web2\n")
+    outcome = await shut_down(context, Depth.GUESTS)
+    assert outcome.forced == ["web2"] and "charlie was fenced meanwhile" in outcome.steps
+
+
+async def test_storage_that_stays_active_is_no_success(backend, context):
+    nfs = service("nfs", "bravo", managed=False, orphan=True)
+    backend.show(lambda now: with_resources(now, nfs))
+    assert not (await shut_down(context, Depth.STORAGE)).is_success
+
+
+async def test_own_node_is_powered_off_last_even_if_another_refuses(backend, context):
+    nodes = []
+
+    async def refuse_on_bravo(command):
+        if "poweroff" in command.argv:
+            nodes.append(command.node)
+            if command.node == "bravo":
+                fail()
+
+    own = await read_boot_id(backend, "alpha")
+    backend.own_boot_id = lambda: own
+    backend.writer = HookedWriter(backend.writer, refuse_on_bravo)
+    assert not (await shut_down(context, Depth.NODES)).is_success
+    assert nodes[-1] == "alpha"
+
+
+async def test_failure_is_cleared_so_that_the_protection_can_end(backend, context):
+    failure = Failure("web1", "alpha", "monitor", 7, "", None)
+    backend.before_sending("stop the VMs", lambda: backend.world.state.failures.append(failure))
+    await shut_down(context, Depth.GUESTS)
+    assert not backend.cluster.failures and not backend.cluster.records

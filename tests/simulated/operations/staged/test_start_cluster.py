@@ -1,12 +1,14 @@
 """The start of a cluster leaves a VM stopped if starting it could do harm."""
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 
 import pytest
 
 from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.probes import config_file
+from backends.clusters.simulated.state import GiB
+from backends.model.cluster import Constraint, ConstraintKind, VMState
 from backends.model.commands import node_commands, resource_commands
 from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
@@ -21,7 +23,8 @@ from backends.operations.workflows.power.start import leftovers
 from backends.operations.workflows.power.start.plan import StartOptions
 from backends.operations.workflows.power.start.proposal import propose_start
 from support.operations.scene import typed
-from support.operations.states import NO_LIBVIRT, hold, with_node, with_records, with_vm
+from support.operations.states import NO_LIBVIRT, hold, record, with_node, with_records, with_vm
+from support.storage.guest_state import add_local_nvram, show_config_file
 from support.storage.replicas import on_drbd, split
 from support.workflow_helpers import confirm_and_run, written
 
@@ -209,3 +212,70 @@ async def test_no_vm_starts_while_an_unprobed_node_is_too_busy_to_answer(backend
     with pytest.raises(WorkflowFailed, match="did not start"):
         await start(context)
     assert len(list_down(backend)) == 3
+
+
+@pytest.mark.parametrize(("is_displaced", "down"), [(False, set()), (True, {"web1"})])
+async def test_vm_starts_only_on_the_node_that_has_its_uefi_variables(
+    backend, context, monkeypatch, is_displaced, down
+):
+    add_local_nvram(monkeypatch, backend.world, "web1")
+    show_config_file(backend.world, "web1")
+    proposal = await propose(context)
+    backend.world.state.hosts["alpha"].standby = is_displaced
+    await backend.advance(5)
+    with pytest.raises(WorkflowFailed, match="web1 loses") if down else nullcontext():
+        await confirm_and_run(proposal)
+    assert list_down(backend) == down
+
+
+async def test_displaced_vm_does_not_take_the_memory_of_one_that_starts_later(backend, context):
+    state = backend.world.state
+    for guest in state.guests.values():
+        guest.memory_bytes = 20 * GiB
+    for host in state.hosts.values():
+        host.memory_bytes = 32 * GiB
+    proposal = await propose(context, at_once=1)
+    state.hosts["alpha"].standby = True
+    await backend.advance(5)
+    with pytest.raises(WorkflowFailed, match="too little free memory"):
+        await confirm_and_run(proposal)
+    assert list_down(backend) == {"web1"}
+
+
+async def test_next_vm_starts_once_the_last_one_runs(backend, context):
+    states = []
+    backend.before_sending("start web2", lambda: states.append(backend.cluster.vm("web1").state))
+    await start(context, at_once=1)
+    assert states == [VMState.RUNNING]
+
+
+async def test_start_gives_way_to_a_shutdown_that_only_renews_the_marks(backend, context):
+    marks = backend.cluster.shutdown
+    backend.before_sending("start web1", lambda: backend.show(partial(replace, shutdown=marks)))
+    with pytest.raises(WorkflowFailed, match="a newer shutdown"):
+        await start(context, at_once=1)
+    assert list_down(backend) == {"web2", "db-primary"}
+
+
+async def test_constraint_of_an_abandoned_move_does_not_displace_its_vm(backend):
+    moved = Constraint("cli-prefer-web1", "web1", "bravo", ConstraintKind.PREFER)
+    move = record("web1", prefers="bravo", life=Life.ABANDONED)
+    cluster = with_records(with_vm(backend.cluster, constraints=(moved,)), move)
+    assert leftovers._list_edits(cluster)
+
+
+async def test_vm_does_not_start_on_a_replica_without_data(backend, context):
+    on_drbd(backend, "web1", split("alpha").replace("UpToDate", "Inconsistent"))
+    alpha = backend.world.state.hosts["alpha"]
+    alpha.tells["domains"] = alpha.files[config_file(backend.world.guest("web1"))]
+    with pytest.raises(WorkflowFailed, match="did not start web1"):
+        await start(context)
+    assert list_down(backend) == {"web1"}
+
+
+async def test_guard_that_the_power_cut_has_ended_does_not_keep_its_vm_down(backend, context):
+    guest, guard = backend.world.guest("web1"), hold("web1", **ABANDONED)
+    typed(backend, *resource_commands.hold("web1", "web1").argv)
+    backend.show(lambda now: with_records(now, guard) if guest.maintenance else now)
+    await start(context)
+    assert not list_down(backend)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from backends.operations.supervising.rescue import hand_back, holds, location, recovery
-from support.operations.rescues import DB, HOLD_DB, fail_the_copy
+from support.operations.rescues import DB, HOLD_DB, fail_the_copy, set_guard
 from support.operations.scripted import (
     ABORT_JOB,
     GUARDING,
@@ -20,12 +20,8 @@ from support.operations.scripted import (
     ScriptedRun,
     probed,
 )
-from support.operations.states import hold, with_records, with_vm
+from support.operations.states import with_vm
 from support.waiting import until
-
-
-def set_guard(cluster):
-    return with_records(with_vm(cluster, **HELD), hold("web1", "web1", run=OWN_RUN))
 
 
 @pytest.fixture

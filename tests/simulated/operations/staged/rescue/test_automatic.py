@@ -1,5 +1,7 @@
 """What the supervisor does without asking: guard, abort and recover."""
 
+from functools import partial
+
 import pytest
 
 from backends.journal.intents import MoveIntent
@@ -15,6 +17,7 @@ from support.operations.rescues import (
     BAN,
     FAILED,
     HOLD_DB,
+    MIGRATE_DB,
     PREFER,
     PROTECTION,
     STOP_DB,
@@ -27,10 +30,12 @@ from support.operations.rescues import (
 from support.operations.scripted import ABORT_JOB, COPY_JOB, HOLD, PROBE, RELEASE
 from support.operations.states import (
     FAILED_COPY,
+    HEALTHY,
     MIGRATE,
     PENDING_COPY,
     RESTART_ELSEWHERE,
     STANDBY,
+    START,
     UNCLEAN,
     migrating,
     with_node,
@@ -182,3 +187,45 @@ async def test_recovery_counters_only_what_its_own_operation_has_caused(
     await recovery.recover(run, web1(backend), FAILED_COPY)
     before_the_guard = backend.sent[: backend.sent.index(HOLD)]
     assert any(each != cause for each in before_the_guard) is is_own
+
+
+@pytest.mark.parametrize("action", [MIGRATE_DB, replace(START, target="alpha")], ids=str)
+async def test_vm_is_not_pinned_for_an_action_that_leaves_it_on_its_source(backend, run, action):
+    backend.cluster = FAILED
+    backend.predict = lambda commands: [] if is_pinned(commands) else [action]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert backend.sent[0] == HOLD
+
+
+async def test_second_attempt_of_a_recovery_does_not_pin_the_vm_again(backend, run):
+    backend.cluster = replace(FAILED, startup_probes=False)
+    backend.predict = lambda commands: [] if is_pinned(commands) else [MIGRATE]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert len(backend.sent) == 1 and is_pinned(backend.sent)
+
+
+async def test_recovery_waits_for_a_fencing_that_the_scheduler_has_seen_first(backend, run):
+    def calm_down(_):
+        backend.predict = lambda _: []
+        return FAILED
+
+    backend.cluster, backend.predict = FAILED, lambda _: [RESTART_ELSEWHERE]
+    backend.on_refresh(partial(with_node, name="charlie", **UNCLEAN))
+    backend.later(5, calm_down)
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert backend.sent == [HOLD, PROBE, RELEASE]
+
+
+@pytest.mark.parametrize(
+    ("settled", "result"),
+    [(with_vm(HEALTHY, node="charlie"), "keeps running on charlie"), (FAILED, "is blocked again")],
+)
+async def test_recovery_reports_the_end_of_the_migration_that_follows_it(
+    backend, run, monkeypatch, settled, result
+):
+    async def migrate_again(*_):
+        backend.cluster = settled
+
+    monkeypatch.setattr(recovery, "wait_until_settled", migrate_again)
+    backend.cluster = FAILED
+    assert result in (await recovery.recover(run, web1(backend), FAILED_COPY)).what

@@ -10,10 +10,11 @@ from backends.model.errors import Outdated, WorkflowFailed
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.operations.progress import Stage
-from backends.operations.supervising.rescue import hand_back
+from backends.operations.supervising.rescue import hand_back, holds
 from backends.operations.supervising.rescue.location import MaintenanceEnded
 from support.operations.rescues import (
     BAN,
+    DB,
     GUARDED,
     ON_BRAVO,
     PREFER,
@@ -24,11 +25,12 @@ from support.operations.rescues import (
     raising,
     web1,
 )
-from support.operations.scripted import ABORTING, GUARDING, HELD, MANAGED, OWN_RUN, RELEASE
+from support.operations.scripted import ABORTING, GUARDING, HELD, HOLD, MANAGED, OWN_RUN, RELEASE
 from support.operations.states import (
     BLOCKED,
     HEALTHY,
     MIGRATE,
+    PENDING_COPY,
     PROTECTED,
     RESTART_ELSEWHERE,
     STOPPED,
@@ -94,19 +96,21 @@ async def test_constraint_of_the_group_stays_if_its_removal_would_stop_a_guest(b
 
 
 @pytest.mark.parametrize(
-    ("records", "is_noted", "is_own"),
+    ("records", "note", "is_own"),
     [
-        ([hold("web1", "web1", run=OWN_RUN)], False, True),
-        ([hold("web1", "web1", life=Life.ABANDONED)], False, True),
-        ([hold("web1", "web1")], True, False),
-        ([hold("db", "web1", run=OWN_RUN)], False, False),
-        ([], True, True),
+        ([hold("web1", "web1", run=OWN_RUN)], None, True),
+        ([hold("web1", "web1", life=Life.ABANDONED)], None, True),
+        ([hold("web1", "web1")], {}, False),
+        ([hold("db", "web1", run=OWN_RUN)], None, False),
+        ([], {}, True),
+        # This guard had a record, so it has ended, and the mode was set again.
+        ([], {"edits": (str(HOLD),)}, False),
     ],
 )
-def test_maintenance_mode_of_a_colleague_is_not_taken_over(backend, run, records, is_noted, is_own):
+def test_maintenance_mode_of_a_colleague_is_not_taken_over(backend, run, records, note, is_own):
     backend.cluster = with_records(GUARDED, *records)
-    if is_noted:
-        run.entry.note(Stage.GUARDING, "guarding")
+    if note is not None:
+        run.entry.note(Stage.GUARDING, "guarding", **note)
     assert hand_back.is_own_maintenance(run, "web1") is is_own
 
 
@@ -128,7 +132,14 @@ def test_harm_to_the_guest_is_no_success(backend, run, found, now, confirmed, er
 
 
 @pytest.mark.parametrize(
-    ("facts", "waits"), [({}, False), (BLOCKED, False), (HELD, True), ({"failed": True}, True)]
+    ("facts", "waits"),
+    [
+        ({}, False),
+        (BLOCKED, False),
+        (HELD, True),
+        (BLOCKED | {"history": (PENDING_COPY,)}, True),
+        ({"failed": True}, True),
+    ],
 )
 async def test_result_is_judged_only_once_the_vm_is_managed_and_at_rest(backend, run, facts, waits):
     backend.cluster = with_vm(HEALTHY, **facts)
@@ -143,3 +154,18 @@ async def test_result_waits_for_an_action_that_has_yet_to_begin(backend, run, mo
     settle = partial(hand_back.wait_until_stable, run, ABORTING, Hold("web1"), web1(backend))
     assert await is_waiting(settle([MIGRATE]))
     assert not await is_waiting(settle([]))
+
+
+async def test_constraint_of_the_group_stays_if_it_moves_nothing(backend, run):
+    moved = replace(PREFER, id="cli-prefer-shop", vm="shop")
+    backend.cluster = with_vm(GUARDED, group="shop", group_constraints=(moved,))
+    await hand_back.release_vm(run, ABORTING, Hold("web1"), web1(backend), "alpha")
+    assert backend.sent == [RELEASE]
+
+
+async def test_failed_release_names_the_dependents_that_stay_held_too(backend, run):
+    backend.cluster = with_vm(GUARDED, "db", **HELD)
+    backend.predict = predicting(RELEASE, RESTART_ELSEWHERE)
+    holds.record_holds(run.entry, [DB])
+    with pytest.raises(WorkflowFailed, match=r"web1 .* stays in .* mode of db was not ended"):
+        await hand_back.release_vm(run, GUARDING, Hold("web1"), web1(backend), "alpha")

@@ -2,6 +2,7 @@
 
 import asyncio
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -52,6 +53,7 @@ from support.operations.states import (
     UNCLEAN,
     hold,
     migrating,
+    record,
     service,
     with_node,
     with_records,
@@ -146,7 +148,8 @@ async def test_hold_that_needs_the_vm_ends_after_the_guard(backend, run):
 
 
 @pytest.mark.parametrize(
-    ("records", "sent"), [([hold("ip", "web1")], []), ([hold("db", "web1")], [DB.end])]
+    ("records", "sent"),
+    [([hold("ip", "web1")], []), ([record("db")], []), ([hold("db", "web1")], [DB.end])],
 )
 async def test_hold_that_a_colleague_has_made_their_own_stays(backend, run, records, sent):
     cluster = with_vm(HEALTHY, "db", maintenance=True, own_maintenance="true")
@@ -154,6 +157,14 @@ async def test_hold_that_a_colleague_has_made_their_own_stays(backend, run, reco
     holds.record_holds(run.entry, [DB])
     await holds.end_holds(run, GUARDING)
     assert backend.sent == sent
+
+
+async def test_hold_of_a_release_that_wrote_no_records_is_ended(backend, run):
+    backend.cluster = with_vm(HEALTHY, "db", maintenance=True, own_maintenance="true")
+    with replace(run, life=SimpleNamespace(run=None)).begin(GUARDING) as old:
+        holds.record_holds(old.entry, [DB])
+        await holds.end_holds(old, GUARDING)
+    assert backend.sent == [DB.end]
 
 
 async def test_arrival_of_another_vm_is_finished_before_the_probe(backend, run):

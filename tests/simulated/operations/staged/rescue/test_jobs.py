@@ -6,7 +6,7 @@ from backends.model.errors import TimedOut, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.replace import replace
 from backends.operations.supervising.rescue import jobs
-from support.operations.rescues import GUARDED, is_waiting, web1
+from support.operations.rescues import GUARDED, fail_the_copy, is_waiting, web1
 from support.operations.scripted import ABORT_JOB, ABORTING, BACKUP_JOB, COPY_JOB, GUARDING, NO_JOB
 from support.operations.states import OFFLINE, PENDING_COPY, UNCLEAN, migrating, with_node, with_vm
 
@@ -38,7 +38,8 @@ async def test_unconfirmed_abort_counts_only_once_the_job_is_gone(backend, run, 
     assert await is_waiting(jobs.end_copy(run, web1(backend), "alpha")) is waits
 
 
-FORGOTTEN = with_vm(GUARDED, history=(replace(PENDING_COPY, task="monitor"),))
+MONITOR = replace(PENDING_COPY, task="monitor")
+FORGOTTEN = with_vm(GUARDED, history=(MONITOR,))
 
 
 @pytest.mark.parametrize(
@@ -47,6 +48,8 @@ FORGOTTEN = with_vm(GUARDED, history=(replace(PENDING_COPY, task="monitor"),))
         (FORGOTTEN, ABORTING, COPY_JOB, True),
         (FORGOTTEN, ABORTING, BACKUP_JOB, False),
         (FORGOTTEN, GUARDING, COPY_JOB, False),
+        (with_vm(GUARDED, history=(replace(MONITOR, node="bravo"),)), ABORTING, COPY_JOB, False),
+        (with_vm(GUARDED, history=(replace(MONITOR, status=0),)), ABORTING, COPY_JOB, False),
         (migrating(), ABORTING, COPY_JOB, False),
         (with_node(FORGOTTEN, "alpha", **UNCLEAN), ABORTING, COPY_JOB, False),
         (with_node(FORGOTTEN, "bravo", **OFFLINE), GUARDING, COPY_JOB, True),
@@ -58,3 +61,10 @@ async def test_forgotten_copy_is_aborted_on_request_or_without_a_target(
     backend.cluster, backend.job = cluster, job
     await jobs.abort_forgotten_job(run, intent)
     assert bool(backend.sent) is aborts
+
+
+async def test_abort_notices_that_the_copy_has_ended_by_itself(backend, run):
+    backend.cluster = migrating()
+    backend.on_refresh(fail_the_copy)
+    assert not await is_waiting(jobs.end_copy(run, web1(backend), "alpha"))
+    assert not backend.sent

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from backends.analysis.op_history import operation_key
-from backends.model.cluster import NodeState, Operation
+from backends.model.cluster import Fencing, NodeState, Operation
 from backends.model.commands import history_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
@@ -61,10 +61,8 @@ async def test_nothing_is_probed_or_aborted_outside_maintenance_mode(backend, ru
 
 
 async def test_maintenance_mode_is_checked_in_a_fresh_state(backend):
-    async def refresh():
-        backend.cluster = HEALTHY
-
-    backend.cluster, backend.refresh = GUARDED, refresh
+    backend.cluster = GUARDED
+    backend.on_refresh(lambda _: HEALTHY)
     with pytest.raises(MaintenanceEnded):
         await location.require_maintenance(backend, "web1")
 
@@ -152,6 +150,19 @@ async def test_history_of_a_dead_guest_is_deleted_only_on_a_node_that_left_clean
     assert (history_commands.delete_histories(["web1"], "alpha") in backend.sent) is is_deleted
 
 
+async def test_history_of_a_dead_guest_stays_on_a_node_that_has_just_rejoined(backend, run):
+    backend.cluster, backend.guest_on = GUARDED, []
+    await location._clear_stale_history(run, web1(backend))
+    assert not backend.sent
+
+
+async def test_rescue_waits_until_the_deletion_of_a_history_shows(backend, run):
+    backend.cluster, backend.guest_on = with_node(GUARDED, "alpha", **OFFLINE), []
+    backend.later(5, probed())
+    await locate(run)
+    assert not web1(backend).nodes
+
+
 async def test_history_of_a_dead_guest_stays_once_maintenance_mode_has_ended(backend, run):
     backend.cluster, backend.guest_on = with_node(GUARDED, "alpha", **OFFLINE), []
     backend.after(PROBE, probed("alpha"), lambda now: with_vm(probed("alpha")(now), **MANAGED))
@@ -203,3 +214,26 @@ async def test_leftover_job_that_never_arrives_is_aborted_in_the_end(backend, ru
     backend.cluster, backend.job = GUARDED, COPY_JOB
     await asyncio.wait_for(locate(run), 2 * location.ENDED_WITHIN_S)
     assert backend.sent == [ABORT_JOB, PROBE]
+
+
+async def test_job_on_a_lost_source_is_not_aborted(backend, run):
+    backend.cluster, backend.job = with_node(GUARDED, "alpha", **OFFLINE), COPY_JOB
+    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+        await locate(run, aborts_job=True)
+    assert ABORT_JOB not in backend.sent
+
+
+@pytest.mark.parametrize(("state", "error"), [(UNCLEAN, None), (OFFLINE, WorkflowFailed)])
+async def test_only_an_unclean_node_gets_the_time_for_a_slow_fencing(backend, run, state, error):
+    backend.cluster, backend.silent = with_node(GUARDED, "bravo", **state), ["bravo"]
+    backend.after(PROBE, probed())
+    backend.later(90, partial(replace, fencing=(Fencing("bravo", "reboot", "success"),)))
+    with raising(error):
+        await locate(run)
+
+
+async def test_guest_may_still_run_on_a_node_that_was_removed_from_the_cluster(backend, run):
+    backend.cluster, backend.guest_on = GUARDED, ["delta"]
+    backend.after(PROBE, probed())
+    with pytest.raises(WorkflowFailed, match="may still run on delta"):
+        await locate(run, replace(GUARDING, target="delta"))

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 
 import pytest
 
@@ -37,6 +38,7 @@ from support.operations.rescues import (
     is_waiting,
     predicting,
     raising,
+    set_guard,
     web1,
 )
 from support.operations.scripted import (
@@ -174,6 +176,30 @@ async def test_rescue_starts_over_after_a_passing_error(backend, run, error):
     backend.after(PROBE, fail, probed("alpha"))
     await finish_rescue(run, RECOVERING)
     assert backend.sent[-2:] == [PROBE, RELEASE]
+
+
+async def test_rescue_starts_over_from_a_fresh_state(backend, run):
+    def fail(_):
+        backend.on_refresh(partial(replace, startup_probes=False))
+        raise Unreachable("no answer")
+
+    backend.cluster, backend.job = migrating(), COPY_JOB
+    backend.after(HOLD, fail, set_guard)
+    with pytest.raises(WorkflowFailed):
+        await finish_rescue(run, ABORTING)
+    assert ABORT_JOB not in backend.sent
+
+
+async def test_long_guard_survives_a_second_error(backend, run):
+    def fail(_):
+        raise Unreachable("no answer")
+
+    backend.cluster = migrating()
+    backend.after(HOLD, fail, set_guard)
+    backend.later(600, fail_the_copy)
+    backend.after(PROBE, fail, probed("alpha"))
+    await finish_rescue(run, GUARDING)
+    assert backend.sent[-1] == RELEASE
 
 
 async def test_fencing_from_before_the_rescue_proves_nothing(backend, run):
