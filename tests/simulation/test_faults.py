@@ -291,7 +291,10 @@ FAULTS_WITH_A_CASE = {
         "web1 ran on stale data",
     ),
     "a guard is not repeated after an error": (
-        {"operations.sending.run._RETRIES": 0},
+        {
+            "operations.sending.run._RETRIES": 0,
+            "operations.supervising.rescue.sequence.CommandFailed": (),  # catches nothing
+        },
         "1 migrate hand-bans-it@4 command-fails@4",
         "web1 was stopped",
     ),

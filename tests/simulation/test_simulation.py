@@ -228,6 +228,21 @@ def test_the_last_line_does_not_claim_an_abort_that_was_refused() -> None:
     assert "the migration of web1 could not be aborted" in trace, trace
 
 
+@pytest.mark.parametrize("change", ["hand-bans-it", "hand-standby"])
+def test_a_vm_keeps_its_protection_if_a_colleague_sends_it_on_during_the_cleanup(change) -> None:
+    result = run(Case.parse(f"1 move backup-begins@8 {change}@9"))
+    trace = "\n".join(result.trace)
+    assert "web1 is blocked" in trace and "was stopped" not in trace, trace
+    assert not result.complaints, trace
+
+
+def test_a_rescue_goes_on_after_one_failed_simulation() -> None:
+    result = run(Case.parse("103 unstandby source-stops-services@11 scheduler-fails@13"))
+    trace = "\n".join(result.trace)
+    assert "crm_simulate returns an error" in trace and "take web1 out of maintenance" in trace
+    assert (result.code, result.complaints) == (0, []), trace
+
+
 def test_each_disturbance_has_its_moments() -> None:
     lines = ("0 migrate", "1 migrate", "1 evacuate operator-hesitates@1 hand-brings-other@1")
     fitting = {name for line in lines for name, _ in run(Case.parse(line)).possible}

@@ -219,7 +219,7 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         """Check and write a change. Begin again whenever the cluster has outdated the checks."""
         histories = HistoryCleaner(self, self._send_preparation)
         waiting_stage = Stage.PREPARING if stage is Stage.MOVING else stage
-        for _ in range(_ATTEMPTS):
+        for attempt in range(_ATTEMPTS):
             await self.wait_for_migrations(waiting_stage)
             async with take_baseline(self.backend) as baseline:
                 wanted = _resolve_commands(commands, self.cluster)
@@ -249,6 +249,8 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
                 # Let the state show any migration that has begun during the checks.
                 if held:  # The migration of a held VM would never end.
                     await self.let_migrations_begin(partial(_is_among, held))
+                if reverted and attempt > 0:  # A colleague's change may send these VMs on.
+                    await self.let_migrations_begin(partial(_is_among, {r.cause for r in reverted}))
                 if wanted:
                     await self.backend.catch_up()  # A migration begins without a new epoch.
 

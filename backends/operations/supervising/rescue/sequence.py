@@ -20,6 +20,7 @@ from backends.model.cluster import VM, Cluster, Fencing
 from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
+    CommandFailed,
     Outdated,
     TimedOut,
     Unreachable,
@@ -79,13 +80,14 @@ async def finish_rescue(
     run: Run, intent: RescueIntent, on_held: Callable[[], None] = lambda: None
 ) -> None:
     """Carry out the remaining steps of a rescue, from setting the VM's maintenance mode to ending
-    it. Start over if the queried node stops answering, or the guest ends after its probe. `on_held`
-    is called as soon as a failed migration would stop no guest.
+    it. Start over if the queried node stops answering, or the guest ends after its probe, and once
+    if a tool fails. `on_held` is called as soon as a failed migration would stop no guest.
 
-    Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
-    over.
+    Raises `WorkflowFailed` and `CommandFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no
+    other node takes over.
     """
     end, fenced_before = 0.0, list_past_fencings(run.cluster)
+    has_tool_failed = False
     while True:
         began = time.monotonic()
         try:
@@ -97,6 +99,11 @@ async def finish_rescue(
                 end = now + stretch(SILENT_FOR_S)  # it had worked for a while: count from now
             elif now > end:
                 raise
+            run.say(Stage.FOLLOWING, f"trying again: {error}")
+        except CommandFailed as error:
+            if has_tool_failed:
+                raise
+            has_tool_failed = True
             run.say(Stage.FOLLOWING, f"trying again: {error}")
         await asyncio.sleep(LOOK_AGAIN_S)
         await run.backend.wait_for_answer()
