@@ -76,6 +76,14 @@ async def test_wait_for_corosync_ends(backend, context, answer, is_at_boot):
     assert all(host.cluster_enabled for host in backend.world.state.hosts.values())
 
 
+@pytest.mark.parametrize("is_silent", [False, True])
+async def test_start_says_if_corosync_could_not_be_checked(backend, context, is_silent):
+    if is_silent:
+        backend.answers["alpha", QUORUM.name] = NO_ANSWER
+    notes = [each.text for each in await start(context) if each.is_note]
+    assert any("whether corosync connects" in text for text in notes) is is_silent
+
+
 async def test_operator_decides_about_a_node_that_corosync_does_not_reach(backend, context):
     backend.answers["alpha", QUORUM.name] = TWO_MEMBERS
     with pytest.raises(WorkflowFailed, match="could fence"):

@@ -97,6 +97,9 @@ class NodeStart:
 
         if len(names) > 1 and readiness.list_outside(run.cluster, names):
             await nodes.wait_for(run, find, run.backend.limit_s(_MEMBERSHIP_WITHIN_S))
+        if None in views:
+            text = "not checked: whether corosync connects all nodes, since one does not answer"
+            run.say(Stage.FOLLOWING, text, is_note=True)
         return len(views - {None}) > 1
 
     async def _wait_for_members(self) -> list[str]:
