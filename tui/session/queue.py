@@ -110,7 +110,7 @@ class QueueService:
             self._runner.refuse(proposal, error)
             return
         vms = tuple(move.vm for move in moves_of(proposal))
-        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
+        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move went wrong"
         action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
         self._runner.track_moves(host or action, proposal)
         if host is not None:
