@@ -9,9 +9,12 @@ from backends.model.errors import CommandFailed, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, ProbeResult
 from backends.model.power import SHUTDOWN_RUN
 from backends.model.replace import replace
+from backends.model.shutdown import NodeMark, Shutdown, Stamp
+from backends.operations.checks.census import DOMAINS
 from backends.operations.workflows.power.deadline.outcome import Outcome
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
+from backends.operations.workflows.power.start import at_boot
 from backends.operations.workflows.power.start.plan import StartOptions
 from backends.operations.workflows.power.start.proposal import propose_start
 from backends.pacemaker.quorum import QUORUM
@@ -160,3 +163,59 @@ async def test_start_at_boot_enables_no_vm_in_maintenance_mode(backend, context)
         await start(context, is_at_boot=True)
     assert all(vm.is_disabled for vm in backend.cluster.vms)
     assert not backend.cluster.shutdown.starts_by_itself
+
+
+def hide_storage(backend):
+    """Show the storage as inactive, whatever Pacemaker does."""
+
+    def hide(cluster):
+        resources = (replace(each, roles=()) for each in cluster.resources)
+        return replace(cluster, resources=tuple(resources))
+
+    backend.show(hide)
+
+
+async def test_no_vm_starts_without_the_storage_even_if_no_order_says_so(backend, context):
+    hide_storage(backend)
+    with pytest.raises(WorkflowFailed, match="waiting for"):
+        await start(context)
+    assert count_running(backend) == 0
+
+
+async def test_boot_waits_for_the_storage_and_then_starts_only_vms_that_need_none(backend, context):
+    backend.configure("constraints", '<rsc_order id="o" first="shared-storage-mount" then="web2"/>')
+    hide_storage(backend)
+    moments = []
+    for step in ("start storage", "start web1"):
+        backend.before_sending(step, lambda: moments.append(time.monotonic()))
+    with pytest.raises(WorkflowFailed, match="has to start first"):
+        await start(context, is_at_boot=True)
+    assert count_running(backend) == 2 and moments[1] - moments[0] >= 15
+
+
+async def test_next_boot_tries_a_vm_that_has_waited_but_none_that_was_refused(backend, context):
+    backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web1\n")
+    backend.answers["charlie", "missing files"] = NO_ANSWER
+    with pytest.raises(WorkflowFailed, match=r"did not start web1.*did not start db-primary"):
+        await start(context, is_at_boot=True)
+    assert at_boot.list_reserved(backend.cluster) == ["web1"]
+
+
+async def test_boot_leaves_a_node_outside_that_may_not_join(backend, context, monkeypatch):
+    monkeypatch.setattr(at_boot, "may_join", lambda _cluster, name, _boot_ids: name != "bravo")
+    await time_until_pacemaker(context, is_at_boot=True)
+    assert written(backend).count(COROSYNC) == 2
+
+
+@both_ways
+async def test_nothing_starts_if_a_late_node_knows_of_a_newer_shutdown(
+    backend, context, is_at_boot
+):
+    async def read_newer_cib():
+        marks = Shutdown(nodes=(NodeMark("bravo", stamp=Stamp(since="2999-01-01T00:00:00Z")),))
+        backend.show(lambda now: replace(now, shutdown=marks))
+
+    backend.refresh_saved = read_newer_cib
+    with pytest.raises(WorkflowFailed, match="a newer shutdown"):
+        await start(context, is_at_boot)
+    assert COROSYNC not in written(backend)
