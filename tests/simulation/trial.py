@@ -277,7 +277,8 @@ class Trial:
                 self.obstacles.tick()
                 self._look()
             if self.list_running():
-                self._complain(self._downtime.measure(self.held_on_purpose))
+                # The site has held the staying VM, and a setup's bare standby kills its guest.
+                self._complain(self._downtime.measure({*self.held_on_purpose, clusters.STAYING}))
             if (now := doings(self.state)) != self._doings:
                 self._doings = now
                 self._reach(Moment.WAITING, ", ".join(sorted(now)) or "at rest")
