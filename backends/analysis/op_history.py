@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from backends.model.cluster import VM, Operation
+from backends.model.cluster import VM, Cluster, Operation
 from backends.model.replace import replace
 
 Call = tuple[str, str, int, float | None]
@@ -29,6 +29,13 @@ def last_operation(vm: VM, node: str) -> Operation | None:
 def last_stopped_on(vm: VM) -> str | None:
     stops = [op for op in vm.history if op.task == "stop" and op.succeeded]
     return max(stops, key=lambda op: op.at or 0).node if stops else None
+
+
+def find_last_node(cluster: Cluster, vm: VM) -> str | None:
+    """Return where the guest runs or has run last, if that is known. The history does not outlast
+    a shutdown of the cluster, but the shutdown's mark does."""
+    marked = (m.nodes[0] for m in cluster.shutdown.resources if m.resource == vm.id and m.nodes)
+    return vm.node or last_stopped_on(vm) or next(marked, None)
 
 
 def ran_on_before(vm: VM, node: str) -> bool:

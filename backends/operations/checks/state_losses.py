@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.op_history import last_stopped_on
+from backends.analysis.op_history import find_last_node
 from backends.analysis.pauses import may_have_arrived_paused, stays_paused
 from backends.backend import Backend
 from backends.doctor.advice import failures
@@ -126,9 +126,9 @@ def require_accepted(losses: Collection[GuestLoss], accepted: Collection[Accepte
 
 
 def is_start_at_home(cluster: Cluster, action: Action) -> bool:
-    """Return whether a guest starts where it ran last, as far as the operation history knows."""
+    """Return whether a guest starts where it ran last, as far as that is known."""
     vm = cluster.vm(action.resource)
-    home = (vm.node or last_stopped_on(vm)) if vm else None
+    home = find_last_node(cluster, vm) if vm else None
     return action.kind is ActionKind.START and home in (None, action.target)
 
 
@@ -172,7 +172,7 @@ def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]
     for action in actions:
         vm = cluster.vm(action.resource)
         if action.revives and action.target and vm and vm.node is None:
-            home = None if vm.id in failed else last_stopped_on(vm)
+            home = None if vm.id in failed else find_last_node(cluster, vm)
             source = home if home and _is_up(cluster, home) else action.target
             if _is_up(cluster, source):
                 yield _Trip(vm.id, source, (action.target,))

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from lab import Lab, LabError, virt_install
+from lab import Lab, LabError, power, virt_install
 from lab.program import ON_NODE, install_program
 from lab.virt_install import DATA, NETWORK, POOL, TEMPLATES
 from lab.witness import TPM, UEFI, Witness, find_hosts
@@ -143,6 +143,30 @@ def test_libvirt_agrees_about_a_node_that_lacks_something(site: Lab, operator: O
         for name in GUESTS:
             site.wait_guest(name)
             assert find_hosts(site, name) == [if_alpha_has_all[name]["target"]] == ["alpha"]
+
+
+@pytest.mark.guests
+def test_a_start_leaves_no_uefi_variables_behind(site: Lab, operator: Operator) -> None:
+    """After the boot, only the shutdown's mark knows where the guest has run."""
+    virt_install.with_uefi_and_tpm(site, "charlie", "uefi")
+    assert not carry_out(operator, "adopt", "uefi", CONSENT)
+    witness = Witness.begin(site, "uefi")
+    with power.with_systemctl(site):
+        operator.run("shutdown-cluster", "--until=guests", "--yes", CONSENT).expect(DONE)
+        site.cluster.ask("crm_standby", "-N", "charlie", "-v", "on")
+        operator.run("shutdown-cluster", "--until=pacemaker", "--yes").expect(DONE)
+        power.cut_power(site)
+        for node in site.nodes:
+            power.boot_without_cluster(site, node)
+
+        assert UEFI in operator.run("start-cluster", "--yes").expect(FAILED).said
+        assert not find_hosts(site, "uefi")
+        assert find_hosts(site, "web1")
+
+        operator.run("unstandby", "charlie", "--yes").expect(DONE)
+        operator.run("start-cluster", "--yes").expect(DONE)
+    assert witness.has_rebooted()
+    assert UEFI not in witness.find_losses()
 
 
 def carry_out(operator: Operator, command: str, name: str, *words: str) -> set[str]:

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
-from backends.analysis.op_history import last_stopped_on
+from backends.analysis.op_history import find_last_node
 from backends.doctor import probes
 from backends.doctor.checks.guest import stored
 from backends.doctor.checks.storage import paths as path_info
@@ -103,7 +103,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
         for each in its:
             where = storage.where(each.path, context.nodes)
             holders = [node for node, place in where.items() if place.exists]
-            home = vm.node or last_stopped_on(vm) or next(iter(holders), "")
+            home = find_last_node(context.cluster, vm) or next(iter(holders), "")
             if home not in holders and _may_be_unused(context):
                 where = storage.where(posixpath.dirname(each.path), context.nodes)
             if home in where:

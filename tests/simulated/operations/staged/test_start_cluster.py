@@ -214,10 +214,13 @@ async def test_no_vm_starts_while_an_unprobed_node_is_too_busy_to_answer(backend
     assert len(list_down(backend)) == 3
 
 
+@pytest.mark.parametrize("has_history", [True, False])
 @pytest.mark.parametrize(("is_displaced", "down"), [(False, set()), (True, {"web1"})])
 async def test_vm_starts_only_on_the_node_that_has_its_uefi_variables(
-    backend, context, monkeypatch, is_displaced, down
+    backend, context, monkeypatch, is_displaced, down, has_history
 ):
+    if not has_history:  # as after a boot of all nodes
+        backend.show(lambda now: with_vm(now, "web1", history=()))
     add_local_nvram(monkeypatch, backend.world, "web1")
     show_config_file(backend.world, "web1")
     proposal = await propose(context)
