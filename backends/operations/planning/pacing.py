@@ -21,6 +21,7 @@ from backends.model.effects import probed_by
 from backends.model.meaning import Verb
 from backends.model.plan import Command
 from backends.operations.checks.safeguards import Safeguards, may_send
+from backends.operations.states import require_vm
 
 MOST_IN_ONE_WRITE = 64
 """Each move keeps a journal file open, and each of those has the whole write."""
@@ -105,8 +106,9 @@ async def _may_serialize(backend: Backend, vms: Sequence[str]) -> bool:
 
 def join_commands(cluster: Cluster, drafted: Sequence[Command], pacing: Pacing) -> list[Command]:
     """Return a draft's commands with consecutive batches of independent moves merged into one CIB
-    write, as they will be sent."""
-    places = {vm.id: vm.node or "" for vm in cluster.vms}
+    write, as they will be sent. Raises `Unknown` if a VM has been removed since the draft."""
+    moved = (vm for command in drafted for vm in _read_targets(command))
+    places = {vm: require_vm(cluster, vm).node or "" for vm in moved}
     joined: list[Command] = []
     rest = [*drafted]
     while rest:
