@@ -188,6 +188,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "347 migrate-long copy-times-out@4 source-leaves@8 guest-off@9",
         "0 recover guest-off@3 source-leaves@5 replica-lures@6",
         "389 unstandby operator-hesitates@1",
+        "0 release vmferry-moves-it@3",
+        "0 refresh guest-off@1",
     ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import cibadmin, node_faults, operations, resources, updates, virsh
+from backends.clusters.simulated.op_history import delete_history
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
@@ -233,6 +234,8 @@ def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResu
     stage = guest.activity.stage if guest.activity is not None else None
     if stage is Stage.HELD or (stage is Stage.REQUESTED and guest.maintenance):
         state.engage(guest, None)
+    if stage in (Stage.STOP, Stage.START):
+        delete_history(state, guest, node)  # The operation goes on, and records its result.
     if guest.activity is not None:
         return CommandResult(OK)
     is_left_alone = guest.maintenance or state.maintenance or not guest.managed
