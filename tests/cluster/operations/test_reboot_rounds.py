@@ -184,6 +184,9 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
         lab.run("bravo", "crm_standby", "--node", "alpha", "--delete")
         vmferry.run(*CONTINUE)
+        # It was the colleague who moved these, so they are not the round's to bring back.
+        assert "alpha" not in lab.cluster.placement().values()
+        vmferry.run("move", "web1,web2", "alpha", "--yes")
 
 
 def test_a_round_is_continued_after_the_line_was_lost(
