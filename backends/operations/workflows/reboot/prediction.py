@@ -45,6 +45,7 @@ from backends.operations.workflows.reboot.plan import (
     RollingRebootPlan,
     Turn,
     expect_way_back,
+    find_displaced,
     list_turn_commands,
     order_turns,
     why_left_out,
@@ -311,6 +312,20 @@ async def plan_turn(
     if any(load.fits is False for load in plan.loads(WAY)):
         plan = await plan_evacuation(backend, node, report, protect=reboot.protect)
     rest = without_vms(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
-    if (why := why_left_out(rest, reboot.restarted)) is not None:
+    if why := why_left_out(rest, reboot.restarted) or _why_restart_lacks_room(rest, report):
         raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
     return replace(plan, protections=())
+
+
+def _why_restart_lacks_room(plan: EvacuationPlan, report: doctor.Report) -> str | None:
+    """Name a guest that would be restarted on a node which the report shows as full. The plan's
+    figures can be a minute old, and a write checks the memory only for live migrations."""
+    if find_displaced(plan.cluster, plan):
+        return None  # The report does not know of the room that these VMs make.
+    targets = {each.vm: each.goes_to(WAY) for each in plan.vms}
+    for vm in plan.interrupted(WAY):
+        path = doctor.MigrationPath(target=targets.get(vm))
+        for finding in report.affecting(vm):
+            if finding.topic is doctor.Topic.MEMORY and path in finding.paths:
+                return f"{vm} does not fit on {path.target} ({finding.seen})"
+    return None

@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 
+from backends.doctor.checks.guest.memory import MEMORY
 from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.findings import NO_ANSWER, Finding, ProbeResult, Report, State, Topic
@@ -244,3 +245,16 @@ async def test_node_that_left_after_the_check_of_the_storage_is_refused(backend)
     require_no_departure(later, later, "alpha")
     with pytest.raises(Refused, match="bravo went out of service"):
         require_no_departure(backend.cluster, later, "alpha")
+
+
+async def test_no_guest_is_restarted_on_a_node_that_has_just_run_out_of_memory(backend, journal):
+    forbid_migration(backend)
+    await backend.advance(1)
+    planned = await plan(backend, restarted=["web1"])
+    # The cluster state still has the earlier reading.
+    full = ProbeResult(0, "MemAvailable: 32768 kB\n")
+    answers = {(node, MEMORY.name): full for node in ("bravo", "charlie")}
+    backend.before_sending("crm_attribute", lambda: backend.answers.update(answers))
+    with pytest.raises(Refused, match="web1 does not fit"):
+        await carry_out(rolling_reboot, backend, planned, journal)
+    assert backend.world.guest("web1").boots == 1
