@@ -12,6 +12,7 @@ from lab.pace import held, hurried
 from lab.system import call
 from support.engine.aftermath import Aftermath
 from support.engine.node_witness import boot_ids, rebooted_since
+from support.engine.operator import REFUSED
 from support.install.builds import EARLIER_COMMITS, built, built_earlier
 from support.install.machine import ENVIRONMENT, HOME, in_new_machine
 from support.waiting import PATIENCE_S
@@ -53,11 +54,17 @@ def test_the_new_deb_finishes_a_move_that_the_old_one_began(debian, settled_lab)
     def is_copying():
         return any(each[1:] == ("web1", "migrate_to") for each in lab.cluster.pending())
 
-    with held(lab, "web1"), subprocess.Popen(debian.command(*move), env=ENVIRONMENT) as old:
-        try:
-            lab.wait(is_copying, PATIENCE_S, "web1 migrates")
-        finally:
-            old.kill()
+    def kill_during_copy():
+        """Return false after a refusal: on a busy machine, 0.1.0 can take libvirt for hung."""
+        with subprocess.Popen(debian.command(*move), env=ENVIRONMENT) as old:
+            try:
+                lab.wait(lambda: is_copying() or old.poll() == REFUSED, PATIENCE_S, "web1 migrates")
+            finally:
+                old.kill()
+        return old.returncode != REFUSED
+
+    with held(lab, "web1"):
+        lab.wait(kill_during_copy, PATIENCE_S, "the old release begins the move")
     assert len(leftovers()) == 2 and list(journal.glob("*.jsonl"))
 
     upgrade(debian)
