@@ -195,9 +195,10 @@ class TestTheScheduler:
 
     def test_a_signal_leaves_nothing_behind_either(self, tmp_path: Path) -> None:
         argv, stdin = moves.moves_question(sample("cib-before"), ["vm1"]).about(["bravo"] * 200)
-        before = in_memory()
+        memory = tmp_path / "shm"
+        memory.mkdir()
         with subprocess.Popen(
-            argv,
+            [word.replace("/dev/shm", str(memory)) for word in argv],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
@@ -207,11 +208,11 @@ class TestTheScheduler:
             assert script.stdin is not None and script.stdout is not None
             script.stdin.write(stdin)
             script.stdin.close()
-            asyncio.run(until(lambda: in_memory() - before, "the state between two runs in memory"))
-            since = in_memory() - before
+            # A shell that gets a signal while it forks a pipeline lets that pipeline finish.
+            asyncio.run(until(lambda: any(memory.glob("*/*.after")), "the state between two runs"))
             os.killpg(script.pid, signal.SIGTERM)  # as timeout(1) does
             assert script.stdout.read().count(b"#vmferry") < 400, "it was in the midst of it"
-        asyncio.run(until(lambda: not since & in_memory(), "nothing of it is left"))
+        assert list(memory.iterdir()) == []
 
 
 def in_memory() -> set[Path]:
