@@ -204,6 +204,7 @@ async def test_start_does_without_a_node_only_on_request(site):
     said = (await site.vmferry("start-cluster --without charlie --yes --verbose")).output["stderr"]
     reasons = said.count("charlie is not waited for, so Pacemaker will choose the node")
     assert reasons == [*before.values()].count("charlie") > 0
+    assert "without any TPM or UEFI variables that only charlie has" in " ".join(said.split())
     assert "waiting for Pacemaker on alpha and bravo" in said
     assert site.places().keys() == before.keys()
     assert [each.node for each in site.state.fenced] == ["charlie"]

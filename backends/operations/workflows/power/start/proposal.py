@@ -188,7 +188,8 @@ def _list_warnings(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
     for name in readiness.list_outside(cluster, plan.options.without):
         is_unseen = cluster.stale_pacemaker() or not cluster.quorum
         fencing = f"Pacemaker will fence {name} if it is missing, and " if is_unseen else ""
-        yield f"{fencing}the VMs of {name} will start elsewhere"
+        loss = f"without any TPM or UEFI variables that only {name} has"
+        yield f"{fencing}the VMs of {name} will start elsewhere, {loss}"
     members = list_members(cluster)
     missing = [name for name in members if name in plan.options.without]
     if missing and 2 * len(missing) >= len(members) and not readiness.has_quorum(cluster):
