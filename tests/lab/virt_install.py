@@ -17,6 +17,8 @@ UEFI = (
     *("--machine=q35", "--osinfo=debian11", "--boot=uefi,kernel=/srv/lab/boot/guest.efi"),
     # The guest's program is not signed.
     "--boot=firmware.feature0.name=secure-boot,firmware.feature0.enabled=no",
+    # Otherwise libvirt on sid picks the firmware for AMD SEV, which keeps no variables.
+    "--xml=./os/loader/@stateless=no",
     "--tpm=emulator,model=tpm-crb,version=2.0",
 )
 
