@@ -58,15 +58,15 @@ def test_a_migration_is_no_job_in_its_own_way() -> None:
     assert [finding.state for finding in judged(told(job=job))] == [State.OK]
 
 
-def test_the_disk_of_an_external_snapshot_is_merged_before_it_is_forgotten() -> None:
-    """Otherwise the next start is from the old disk: what was written since then is lost."""
-    (finding,) = judged(told(external="nightly\n"))
-    price, merge, forget, update = lines(finding)
-    assert "never be reverted" in price and "vmferry fix" in update
-    assert "--shallow" in merge, "a base image may be shared"
-    assert "blockcommit web1" in merge and forget.endswith(
-        "snapshot-delete web1 nightly --metadata"
-    )
+def test_the_fix_for_an_external_snapshot_writes_to_no_image() -> None:
+    """The overlay may have been merged already, and the image below it may be a shared base."""
+    (finding,) = judged(told(external="nightly\nbefore update\n"))
+    assert "never be reverted" in lines(finding)[0]
+    assert [line for line in lines(finding) if not line.startswith("#")] == [
+        "virsh -c qemu:///system snapshot-delete web1 nightly --metadata",
+        "virsh -c qemu:///system snapshot-delete web1 'before update' --metadata",
+        "vmferry fix web1",
+    ]
 
 
 @pytest.mark.parametrize(

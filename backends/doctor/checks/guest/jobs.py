@@ -168,15 +168,14 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
     virsh = "virsh -c qemu:///system"
     lines = ["# the guest keeps running, but can never be reverted; let a backup end first"]
     lines += [f"{virsh} snapshot-delete {name} {shlex.quote(each)}" for each in held.internal]
+    # Nothing is merged, since the image below may be the base of other guests. Without --metadata,
+    # libvirt 9 and newer would merge the overlay into it.
+    for each in held.external:
+        lines.append(f"{virsh} snapshot-delete {name} {shlex.quote(each)} --metadata")
+    fixes = [Fix(tuple(lines), node=vm.node)]
     if held.external:
-        # Without --shallow, it would write into a base image that other guests may share.
-        commit = f"{virsh} blockcommit {name} DISK --active --shallow --pivot --wait"
-        lines.append(f"{commit}    # each disk, once for each external snapshot of it")
-        lines += [
-            f"{virsh} snapshot-delete {name} {shlex.quote(each)} --metadata"
-            for each in held.external
-        ]
-        lines.append(f"# then update its config file: vmferry fix {shlex.quote(vm.id)}")
+        reason = "# any overlay stays in use, so the config file has to name it"
+        fixes.append(Fix((reason, shlex.join(("vmferry", "fix", vm.id)))))
     return Finding(
         Topic.STORAGE,
         "snapshots",
@@ -184,7 +183,7 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
         f"it has {count} ({', '.join(names)})",
         "libvirt refuses to migrate a domain with snapshots",
         vm=vm.id,
-        fixes=(Fix(tuple(lines), node=vm.node),),
+        fixes=tuple(fixes),
         impact=MIGRATION_FAILS,
     )
 
