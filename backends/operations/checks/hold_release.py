@@ -19,7 +19,7 @@ from backends.analysis.stops import (
 )
 from backends.backend import Backend
 from backends.model.change import Hold
-from backends.model.cluster import LOST, Cluster, NodeState
+from backends.model.cluster import LOST, VM, Cluster, NodeState
 from backends.model.commands import resource_commands
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
@@ -78,7 +78,7 @@ class Evidence(Struct, frozen=True):
     start_doubts: tuple[tuple[Action, str], ...] = ()
     """The starts that may not find their newest data, each with the reason."""
     overlooked: str | None = None
-    """Why the start of the guarded VM may be a second one."""
+    """Why the start of the VM that was probed again may be a second one."""
     still_up: frozenset[str] = frozenset()
     """The offline nodes that answer, so that their replicas are not lost."""
 
@@ -116,8 +116,8 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     """Yield each reason not to end maintenance mode, in words that continue "Pacemaker would"."""
     guard, actions = release.guard, evidence.all_actions
     is_failover = _is_failover(release, cluster)
-    if guard and evidence.overlooked is not None:
-        yield f"start {guard.vm}, although {evidence.overlooked}"
+    if (probed := _find_probed(release, cluster)) and evidence.overlooked is not None:
+        yield f"start {probed.id}, although {evidence.overlooked}"
     yield from _object_for_surviving_guests(cluster, actions)
 
     stopped = list(stopped_guests(cluster, actions))
@@ -133,6 +133,17 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     for start, doubt in evidence.start_doubts:
         if guard is None or not _has_no_newer_data(cluster, guard, start, evidence.still_up):
             yield f"{start}, and {doubt}"
+
+
+def _find_probed(release: Release, cluster: Cluster) -> VM | None:
+    """Return the VM that was held for its own probe, by a rescue, a cleanup or a refresh."""
+    if release.guard is not None:
+        return cluster.vm(release.guard.vm)
+    held = {hold.resource for hold in release.holds}
+    for record in cluster.records:
+        if record.maintenance and record.resource in held and record.cause == record.resource:
+            return cluster.vm(record.resource)
+    return None
 
 
 def _is_failover(release: Release, cluster: Cluster) -> bool:
@@ -247,9 +258,9 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
     evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
     acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))
     verdict = judge_release(release, await backend.wait_for_libvirt(acting), evidence)
-    guarded = backend.cluster.vm(release.guard.vm) if release.guard else None
+    probed = _find_probed(release, backend.cluster)
     # If only libvirt has found the guest, the nodes may show why. The operator has to fix that.
-    if isinstance(verdict, Go) or (guarded and guarded.found_on):
+    if isinstance(verdict, Go) or (probed and probed.found_on):
         evidence = await _ask_nodes(backend, release, evidence)
         verdict = judge_release(release, backend.cluster, evidence)
     if enabling and isinstance(verdict, Go):
@@ -275,9 +286,9 @@ async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> 
     """Check the predicted moves and starts on the nodes, and add to the evidence any failing move,
     stale replica or possible second instance."""
     cluster, actions = backend.cluster, evidence.all_actions
-    guarded = cluster.vm(release.guard.vm) if release.guard else None
-    if guarded and any(each.revives and each.resource == guarded.id for each in actions):
-        evidence = replace(evidence, overlooked=await why_overlooked(backend, guarded))
+    probed = _find_probed(release, cluster)
+    if probed and any(each.revives and each.resource == probed.id for each in actions):
+        evidence = replace(evidence, overlooked=await why_overlooked(backend, probed))
     move_fault = await _find_move_fault(backend, cluster, release, actions)
     if move_fault is not None:
         return replace(evidence, move_fault=move_fault)
@@ -289,7 +300,7 @@ async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> 
             await require_newest_data(backend, [action])
         except Refused as error:
             doubts.append((action, error.what))
-    if guarded and doubts:
+    if release.guard and doubts:
         evidence = replace(evidence, still_up=await _find_nodes_still_up(backend))
     return replace(evidence, start_doubts=tuple(doubts))
 

@@ -243,7 +243,7 @@ async def test_a_restart_that_may_not_go_on_names_the_command_that_is_left(
         backend.writer.send = once
         error = await failure_of(make(backend, ChangeKind.RESTART, "web1", journal))
         assert "web1 is stopped" in error.what
-        assert "crm_resource --resource web1 --meta --delete-parameter target-role" in error.fix
+        assert error.fix == "fix the cause, then run `vmferry start web1`"
 
 
 async def test_a_refresh_replaces_the_whole_history_without_a_restart(journal: Journal) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
@@ -205,8 +206,11 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
     left = f"the maintenance mode of {names} was not ended, because that would endanger a guest"
     if problem:
         raise WorkflowFailed(f"{problem}; {left}", fix=advise_recovery(intent.vm))
-    ends = " and ".join(str(hold.end) for hold in holds)
-    raise WorkflowFailed(left, fix=f"once that is safe, run: {ends}")
+    # The end of the operation reverts the holds that have a record, or says how to.
+    recorded = {each.resource for each in run.records}
+    unrecorded = (hold.resource for hold in holds if hold.resource not in recorded)
+    ends = all_of(f"`vmferry maintenance {shlex.quote(name)} --end`" for name in unrecorded)
+    raise WorkflowFailed(left, fix=f"fix the cause, then run {ends}" if ends else None)
 
 
 def advise_recovery(vm: str) -> str:

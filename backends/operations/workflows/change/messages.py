@@ -1,11 +1,12 @@
 """What a running change tells the operator. Pure.
 
-A message about one resource or node gives its state and the commands that are left. One about
-several VMs counts them.
+A message about one resource or node gives its state and how to finish the change. One about several
+VMs counts them. No message advises the raw command of a step, which would bypass its checks.
 """
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 
 from backends.analysis.states import node_state_text, standing_text
@@ -75,7 +76,7 @@ def explain_unsent(
     vms = [each.vm for each in changes]
     return WorkflowFailed(
         f"{why}; {describe_vms(cluster, vms)}",
-        fix=f"fix the cause, then run `vmferry start {','.join(vms)}`",
+        fix=f"fix the cause, then run {_quote('start', ','.join(vms))}",
     )
 
 
@@ -83,7 +84,8 @@ def explain_idle(
     cluster: Cluster, change: ChangeIntent, number: int, idle_s: float
 ) -> WorkflowFailed:
     """Return the error for a single change, if Pacemaker has not acted on this step."""
-    why = f"Pacemaker did nothing for {idle_s:.0f} s after `{change.steps[number].command}`"
+    purpose = change.steps[number].command.purpose
+    why = f"Pacemaker did nothing for {idle_s:.0f} s after it was asked to {purpose}"
     return _explain_unfinished(cluster, change, change.steps[number + 1 :], why)
 
 
@@ -105,10 +107,49 @@ def explain_partial_batch(
 def _explain_unfinished(
     cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step], why: str
 ) -> WorkflowFailed:
-    """Return an error with the state of the VM or node, and the commands that are still to do."""
-    left = " and ".join(str(each.command) for each in rest)
-    fix = f"fix the cause, then run: {left}" if left else "check the failed actions"
+    """Return an error with the state of the VM or node, and how to make up for the `rest`."""
+    fix = _advise_on_rest(cluster, intent, rest) if rest else "check the failed actions"
     return WorkflowFailed(f"{why}; {describe_state(cluster, intent)}", fix=fix)
+
+
+def _advise_on_rest(cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step]) -> str | None:
+    """Name the commands of vmferry that check these steps again, and then take them."""
+    if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
+        commands = _list_after_probes(cluster, intent, rest)
+    elif rest[-1].until == Outcome.RUNNING:
+        commands = [_quote("start", intent.vm)]
+    elif intent.kind == ChangeKind.POWER_OFF:
+        commands = [_quote("stop", intent.vm, "--power-off")]
+    elif intent.undoes is None:
+        return "fix the cause, then try again"
+    else:
+        # Another `undo` would take back something else.
+        return f"vmferry did not {all_of(each.command.purpose for each in rest)}"
+    return f"fix the cause, then run {', then '.join(commands)}" if commands else None
+
+
+def _list_after_probes(cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step]) -> list[str]:
+    """Return the commands that finish a cleanup or a refresh.
+
+    The holds of other resources need none if they have a record. The end of the operation reverts
+    those, or says how to.
+    """
+    recorded = {each.resource for each in cluster.records if each.maintenance}
+    if intent.vm in recorded and cluster.vm(intent.vm) is not None:
+        return [_quote("abort", intent.vm)]  # It probes the VM again before it ends the hold.
+    commands = []
+    if any(step.until == Outcome.PROBED for step in rest):
+        commands.append(_quote(intent.kind, intent.vm))
+    for step in rest:
+        held = intent.vm if step.bystander is None else step.bystander
+        if step.until == Outcome.OUT_OF_MAINTENANCE and held not in recorded:
+            commands.append(_quote("maintenance", held or "cluster", "--end"))
+    return commands
+
+
+def _quote(*words: str) -> str:
+    """Return a command of vmferry as a message shows it."""
+    return f"`vmferry {shlex.join(words)}`"
 
 
 def describe_state(cluster: Cluster, intent: ChangeIntent) -> str:

@@ -22,6 +22,7 @@ from backends.journal.intents import FixIntent
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.meaning import Verb
 from backends.model.plan import Action, Command
+from backends.model.text import with_reason
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -105,14 +106,14 @@ async def _send_and_follow(run: Run, intent: FixIntent, command: Command) -> Non
     """Send one command of a fix, and wait until the CIB shows it and Pacemaker has finished the
     resulting actions."""
     backend, vm_id = run.backend, intent.vm
-    summary = in_short(intent.commands)
     try:
         check = partial(_require_no_new_constraint, run, intent, command)
         actions = await run.change(command, Stage.FIXING, check=check)
     except Refused as error:
         run.entry.close("not completed")
+        what = f"vmferry did not {command.purpose}"
         raise WorkflowFailed(
-            f"{summary}: stopped before `{command}`: {error.what}; {_describe_vm(backend, vm_id)}",
+            f"{with_reason(what, error.what)}; {_describe_vm(backend, vm_id)}",
             fix="check the doctor's findings again",
         ) from error
     except (CommandFailed, NotPermitted):

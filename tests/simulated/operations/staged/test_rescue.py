@@ -200,9 +200,15 @@ async def test_hold_that_cannot_end_is_no_success(backend, context, copying):
         Action(ActionKind.STOP, "web2", "bravo"),
     )
     backend.before_sending(PROBING, lambda: backend.predict_also(end, stop))
-    with pytest.raises(WorkflowFailed, match="maintenance mode of web2 was not ended"):
+    with pytest.raises(WorkflowFailed, match="maintenance mode of web2 was not ended") as raised:
         await abort(context)
     assert backend.world.guest("web2").maintenance
+    assert raised.value.fix == "`vmferry clear web1` takes that back once it is safe"
+
+    backend.predict_also(end)
+    await backend.refresh()
+    await confirm_and_run(await propose_clear(context, "web1"))
+    assert (left_behind(backend), backend.cluster.records) == ([], ())
 
 
 async def test_guard_aborts_a_copy_to_a_node_that_shuts_down(backend, journal, copying):
