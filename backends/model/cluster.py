@@ -475,6 +475,8 @@ class Cluster:
     vms: tuple[VM, ...] = ()
     resources: tuple[Resource, ...] = ()
     """Those that run no VM."""
+    ties: tuple[tuple[str, ...], ...] = ()
+    """The sets of VMs that must run on one node, because of groups or mandatory colocations."""
     migrations: tuple[Migration, ...] = ()
     failures: tuple[Failure, ...] = ()
     fail_counts: tuple[FailCount, ...] = ()
@@ -515,6 +517,11 @@ class Cluster:
 
     def migration(self, vm_id: str) -> Migration | None:
         return next((m for m in self.migrations if m.vm == vm_id), None)
+
+    def tied_to(self, vm_id: str) -> tuple[str, ...]:
+        """The other VMs that must run on the same node as this one."""
+        tie = next((each for each in self.ties if vm_id in each), ())
+        return tuple(name for name in tie if name != vm_id)
 
     def stale_pacemaker(self) -> StaleSource | None:
         return next((s for s in self.stale if s.source == "pacemaker"), None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from backends.analysis.moves.ties import merge_ties
 from backends.analysis.op_history import only_possible_node, runs_on_after_failure
 from backends.model.cluster import (
     LOST,
@@ -77,6 +78,7 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         nodes=tuple(_build_node(node, cib) for node in status.nodes),
         vms=vms,
         resources=tuple(with_state(cib.resources, status.resources, {vm.id for vm in vms})),
+        ties=merge_ties(cib.ties, {vm.id for vm in vms}),
         migrations=tuple(migrations.values()),
         failures=status.failures,
         fail_counts=status.fail_counts,

@@ -8,7 +8,7 @@ on a small cluster, and give up on a large one.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, product
 
 from msgspec import Struct
@@ -92,15 +92,6 @@ def sort_largest_first(cluster: Cluster, targets: Mapping[str, str]) -> dict[str
     """Order moves by the memory that they copy."""
     sizes = {vm.id: occupied_bytes(vm) for vm in cluster.vms}
     return dict(sorted(targets.items(), key=lambda move: -(sizes.get(move[0]) or 0)))
-
-
-def group_vms(ties: Iterable[Collection[str]]) -> list[list[str]]:
-    """Merge overlapping sets of VMs that move together, so that each can be one `Demand`."""
-    groups: dict[str, frozenset[str]] = {}
-    for tie in ties:
-        merged = frozenset(tie).union(*(groups.get(vm, ()) for vm in tie))
-        groups |= dict.fromkeys(merged, merged)
-    return [sorted(group) for group in dict.fromkeys(groups.values())]
 
 
 def find_stranded(cluster: Cluster, node: Node) -> tuple[str, ...] | None:

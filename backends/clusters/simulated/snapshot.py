@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from functools import cache, lru_cache
 
 from backends.analysis.moves.progress import judge_passes
+from backends.analysis.moves.ties import merge_ties
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import resources
 from backends.clusters.simulated.cib import list_meta_sets
@@ -117,6 +118,7 @@ class SnapshotBuilder:
             nodes=self._paint_nodes(state),
             vms=tuple(self._vms.values()),
             resources=resources.resources(state),
+            ties=merge_ties(_list_colocations(state), state.guests),
             migrations=tuple(
                 migration
                 for vm in state.busy
@@ -411,6 +413,12 @@ def _intern_settings(
         unprobed_nodes=unprobed_nodes,
         parameters_checksum=parameters_checksum,
     )
+
+
+def _list_colocations(state: State) -> list[tuple[str, str]]:
+    """Return each VM that is colocated with another one, with that VM."""
+    guests = state.guests.values()
+    return [(guest.id, guest.colocated_with) for guest in guests if guest.colocated_with]
 
 
 def _find_obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:

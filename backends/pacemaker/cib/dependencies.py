@@ -77,8 +77,7 @@ def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...
     for group in root.iterfind("configuration/resources//group"):
         chain = [Reference(each.get("id", "")) for each in group.iterfind("primitive")]
         for option, pairs in (("ordered", orders), ("collocated", colocations)):
-            setting = group.find(f"meta_attributes/nvpair[@name='{option}']")
-            if setting is None or truth(setting.get("value")) is not False:
+            if _has_option(group, option):
                 pairs += zip(chain[1:], chain, strict=False)
     return Dependencies(
         _graph(orders + optional, members), _graph(colocations, members), _graph(orders, members)
@@ -86,19 +85,29 @@ def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...
 
 
 def read_ties(
-    root: etree._Element, members: Mapping[str, tuple[str, ...]]
+    root: etree._Element, members: Mapping[str, tuple[str, ...]], *, mandatory: bool = False
 ) -> Iterator[tuple[str, ...]]:
     """Primitives whose places depend on each other, by a group or a colocation of any score. A
-    clone ties nothing together, since it does not follow what runs with it."""
+    clone ties nothing together, since it does not follow what runs with it. `mandatory`: only those
+    that must run on one node."""
     tops = (each for part in root.iterfind("configuration/resources") for each in part)
     cloned = {p.get("id") for each in tops if each.tag in _CLONES for p in each.iter("primitive")}
     for rule in root.iterfind("configuration/constraints/rsc_colocation"):
+        if mandatory and (score_of(rule.get("score")) or 0) < INFINITY:
+            continue
         for dependent, other in colocation_pairs(rule):
             tie = (*members.get(dependent.id, ()), *members.get(other.id, ()))
             if cloned.isdisjoint(tie):
                 yield tie
     for group in root.iterfind("configuration/resources/group"):
-        yield members.get(group.get("id", ""), ())
+        if not mandatory or _has_option(group, "collocated"):
+            yield members.get(group.get("id", ""), ())
+
+
+def _has_option(group: etree._Element, option: str) -> bool:
+    """Whether a group is `ordered` or `collocated`. It is both by default."""
+    setting = group.find(f"meta_attributes/nvpair[@name='{option}']")
+    return setting is None or truth(setting.get("value")) is not False
 
 
 def order_pairs(rule: etree._Element) -> Iterator[Pair]:

@@ -23,6 +23,7 @@ from backends.model.shutdown import NO_SHUTDOWN, SHUTDOWN, Shutdown
 from backends.model.vm_settings import VMSettings
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
+from backends.pacemaker.cib.dependencies import read_ties
 from backends.pacemaker.cib.locations import (
     expiry_of,
     is_cli_constraint,
@@ -127,6 +128,8 @@ class Cib:
     """By node: the mark of the rolling reboot that is still going to reboot it."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """By primitive."""
+    ties: tuple[tuple[str, ...], ...] = ()
+    """The primitives that each group or mandatory colocation keeps on one node."""
     records: tuple[Record, ...] = ()
     shutdown: Shutdown = NO_SHUTDOWN
     status_digest: int = field(default=0, compare=False)
@@ -199,6 +202,7 @@ def parse_cib(
         startup_probes=startup_probes(options),
         unprobed=unprobed(configured, members),
         tags=read_tags(configured.root, members),
+        ties=tuple(read_ties(configured.root, members, mandatory=True)),
         standby_until_reboot=standby_until_reboot(root),
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),

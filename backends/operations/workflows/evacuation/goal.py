@@ -8,7 +8,8 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import find_ban, find_preference
 from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.footprint import on_arrival
-from backends.analysis.moves.placement import Demand, Placement, group_vms, place
+from backends.analysis.moves.placement import Demand, Placement, place
+from backends.analysis.moves.ties import group_vms
 from backends.analysis.moves.verdict import refusal
 from backends.doctor.advice import adjust_verdict, failures
 from backends.model.cluster import Cluster

@@ -10,7 +10,8 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.homes import Homes, Stay, find_held, find_vms_away, lack_of_memory
-from backends.analysis.moves.placement import Demand, group_vms, place
+from backends.analysis.moves.placement import Demand, place
+from backends.analysis.moves.ties import group_vms
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
 from backends.model.plan import Action, Verdict, VerdictKind
