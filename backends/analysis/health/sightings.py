@@ -6,6 +6,7 @@ it misses a `virsh migrate` or a `virsh start`, and may then start a second copy
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 
 from backends.analysis.health.problems import Step
@@ -58,15 +59,23 @@ def describe_sighting(vm: VM) -> str:
 
 
 def step_for_sighting(cluster: Cluster, vm: VM) -> Step:
-    refresh = f"vmferry refresh {vm.id}"
+    refresh = shlex.join(("vmferry", "refresh", vm.id))
     if len(vm.found_on) > 1:
-        end = "end the instance that is not in use with `virsh destroy`"
-        return Step(f"{end}, then let Pacemaker find it", refresh)
+        return Step(f"{_advise_on_second_instance(vm)}, then let Pacemaker probe again", refresh)
     if _has_arrived(vm) and vm.state is VMState.BLOCKED:
         return Step("recover it there", f"vmferry abort {vm.id}", "a")
     if (node := cluster.node(vm.found_on[0])) and node.state in LOST:
         return Step(f"start Pacemaker on {node.name} first")
     return Step("let Pacemaker find it", refresh)
+
+
+def _advise_on_second_instance(vm: VM) -> str:
+    """Say which instance to end. Pacemaker would restart the one that it monitors."""
+    destroy = shlex.join(("virsh", "destroy", vm.domain or vm.id))
+    unknown = [node for node in vm.found_on if node not in vm.nodes]
+    if len(unknown) != len(vm.found_on) - 1:
+        return f"end the instance that is not in use with `{destroy}`"
+    return f"run `{destroy}` on {all_of(unknown)}, where Pacemaker does not know of it"
 
 
 def advise_on_sighting(cluster: Cluster, vm: VM) -> str:

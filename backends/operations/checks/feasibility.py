@@ -29,7 +29,10 @@ from backends.model.findings import Finding, Report, State, Topic
 from backends.model.impact import Start
 from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
-from backends.operations.checks.second_instances import rule_out_second_instances
+from backends.operations.checks.second_instances import (
+    rule_out_second_instances,
+    warn_of_second_instances,
+)
 from backends.operations.progress import Progress, ProgressCallback, Stage
 
 
@@ -82,7 +85,11 @@ async def judge_actions(
         judgement,
         report=report,
         refusal="; ".join(losses) or None,
-        warnings=(*warnings, *_warn_of_starts(backend.cluster, report, actions)),
+        warnings=(
+            *warn_of_second_instances(backend.cluster, commands, actions),
+            *warnings,
+            *_warn_of_starts(backend.cluster, report, actions),
+        ),
         not_checked=(*doubts, *list_unchecked(report, moves)),
     )
 

@@ -101,6 +101,17 @@ def _has_vanished(vm: VM, census: Census) -> bool:
     return vm.node in census.domains and not census.nodes_of(vm)
 
 
+def warn_of_second_instances(
+    cluster: Cluster, commands: Sequence[Command], actions: Sequence[Action]
+) -> Iterator[str]:
+    """Yield a warning for each VM of these commands and actions that already runs twice."""
+    concerned = {action.resource for action in actions}
+    concerned.update(name for command in commands for name in command.meaning.resources)
+    for vm in cluster.vms:
+        if vm.id in concerned and len(vm.found_on) > 1:
+            yield f"{describe_sighting(vm)}. First {advise_on_sighting(cluster, vm)}"
+
+
 async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str, str]:
     """Describe each of these VMs that runs twice. This asks the nodes, because the cluster state
     lags by a few seconds."""

@@ -95,7 +95,10 @@ class ClosingCheck:
 
     async def _require_no_surprise(self) -> None:
         """Raise `WorkflowFailed` if a guest has come to harm, or runs twice."""
-        surprises = await self._judge_guests() | await find_copies(self._backend, self._expected)
+        concerned = {*self._expected, self._subject}
+        if not self._is_interim:
+            concerned.update(self._supervisor.edited)
+        surprises = await self._judge_guests() | await find_copies(self._backend, concerned)
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
             texts = [*surprises.values()]

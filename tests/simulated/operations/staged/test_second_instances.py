@@ -4,19 +4,24 @@ from functools import partial
 
 import pytest
 
+from backends.analysis.health.sightings import advise_on_sighting
 from backends.analysis.op_history import operation_key
 from backends.journal.intents import RescueIntent
+from backends.model.change import ChangeKind
 from backends.model.cluster import Fencing, HypervisorState, LibvirtStatus, Operation
 from backends.model.commands import resource_commands
-from backends.model.errors import Refused
+from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from backends.operations.checks.census import DOMAINS, PROCESSES, list_guests
 from backends.operations.checks.second_instances import rule_out_second_instances
 from backends.operations.supervising.rescue.absence import has_died, nodes_in_doubt
+from backends.operations.workflows.change.batch import propose_changes
+from backends.operations.workflows.change.commands import plan_change
+from backends.operations.workflows.change.proposal import propose_change
 from support.operations.states import HEALTHY, OFFLINE, START, STOPPED, with_node, with_vm
-from support.workflow_helpers import found
+from support.workflow_helpers import confirm_and_run, found
 
 INIT = "1 /sbin/init\n"
 STARTED = Operation("alpha", "start", 3, 0, 0, 50.0)
@@ -157,3 +162,37 @@ async def test_maintenance_does_not_end_while_the_guest_runs_on_a_node_that_has_
     backend.show(lambda _: with_vm(cluster, maintenance=True))
     with pytest.raises(Refused, match="alpha"):
         await rule_out_second_instances(backend, [resource_commands.release("web1", None)], [])
+
+
+async def run_twice(backend):
+    """Start the guest of web1 on charlie too, where Pacemaker does not know of it."""
+    guest = backend.world.guest("web1")
+    guest.found_on = ("alpha", "charlie")
+    backend.world.state.touch(guest)
+    await backend.refresh()
+
+
+async def require_second_instance_named(proposal):
+    [warning] = [each for each in proposal.briefing.warnings if "web1 RUNS TWICE" in each]
+    assert "`virsh destroy web1` on charlie" in warning
+    with pytest.raises(WorkflowFailed, match="web1 RUNS TWICE"):
+        await confirm_and_run(proposal)
+
+
+@pytest.mark.parametrize("kind", [ChangeKind.MAINTENANCE, ChangeKind.UNMANAGE, ChangeKind.PREFER])
+async def test_change_of_a_guest_that_runs_twice_is_no_success(backend, context, kind):
+    await run_twice(backend)
+    change = plan_change(backend.cluster, kind, "web1")
+    await require_second_instance_named(await propose_change(context, change))
+
+
+async def test_change_of_several_vms_names_the_one_that_runs_twice(backend, context):
+    await run_twice(backend)
+    changes = {vm: plan_change(backend.cluster, ChangeKind.UNMANAGE, vm) for vm in ("web2", "web1")}
+    await require_second_instance_named(await propose_changes(context, changes))
+
+
+@pytest.mark.parametrize("known", [(), ("alpha", "bravo")])
+def test_no_instance_is_named_unless_pacemaker_knows_exactly_one(known):
+    vm = replace(HEALTHY.vm("web1"), nodes=known, found_on=("alpha", "bravo"))
+    assert "the instance that is not in use" in advise_on_sighting(HEALTHY, vm)
