@@ -242,6 +242,9 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
                 f"{each.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
                 f"prefers {home}. With --keep, it points to {target} instead"
             )
+    own = find_preference(cluster, vm)
+    if keep and own and own.node != target and not attracts(cluster, own):
+        yield f"{own.id} will point to {target} instead of {own.node or 'the nodes of its rule'}"
     for node, ban in deliberate_bans(vm).items():
         if node != target:
             yield f"{ban.id} remains: it keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
 from msgspec import Struct
 
+from backends.analysis.constraints import find_preference
 from backends.journal.format import Closed, End, Entry, Note, Trip
 from backends.journal.intents import ChangeIntent, EvacuationIntent, MoveIntent, SupervisionIntent
 from backends.journal.store import Intent, Journal
 from backends.model.change import Change
-from backends.model.cluster import Cluster, ConstraintKind
+from backends.model.cluster import Cluster, Constraint, ConstraintKind
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
@@ -110,7 +111,7 @@ def _make_past_action(
     if has_undo_begun:
         what = f"{what} (partly undone)"
     if moves := tuple(_list_moves_back(cluster, workflows)):
-        return PastAction(at, what, moves=moves)
+        return PastAction(at, what, moves=moves, going_home=_find_going_home(own, moves))
     if not has_undo_begun:  # Its VMs are no longer where it has left them.
         why = "; ".join(_describe_location(cluster, each.resource) for each in own)
         return PastAction(at, what, why_not=why)
@@ -141,22 +142,50 @@ def _list_moves_back(cluster: Cluster, workflows: Sequence[_Workflow]) -> Iterat
             yield name, home
 
 
+def _find_going_home(own: Sequence[Intent], moves: Sequence[tuple[str, str]]) -> frozenset[str]:
+    """Return the VMs that go back to a node for which they had a lasting preference until these
+    workflows removed it. The constraint of the move back is that very preference."""
+    homes = []
+    for intent in own:
+        if isinstance(intent, MoveIntent):
+            homes += [each for each in _list_lost(intent) if each.kind is ConstraintKind.PREFER]
+    lasting = [(each.vm, each.node) for each in homes if each.expires is None]
+    return frozenset(vm for vm, node in moves if (vm, node) in lasting)
+
+
+def _list_lost(move: MoveIntent) -> tuple[Constraint, ...]:
+    """Return the constraints that a move has removed, or replaced with its own."""
+    if move.keep and move.preference is not None:
+        return (*move.removed, move.preference)
+    return move.removed
+
+
 def _list_constraints_to_restore(
     cluster: Cluster, workflows: Sequence[_Workflow]
 ) -> Iterator[Change]:
     """Yield the changes that restore the bans and preferences which these moves have removed."""
     intents = [done.intent for done in workflows]
-    kept = {each.vm for each in intents if isinstance(each, MoveIntent) and each.keep}
+    moves = [each for each in intents if isinstance(each, MoveIntent)]
+    kept = {(each.vm, each.target) for each in moves if each.keep}
     for number, intent in enumerate(intents):
         if not isinstance(intent, MoveIntent):
             continue
         restored = [each.steps for each in intents[number:] if isinstance(each, ChangeIntent)]
-        for constraint in intent.removed:
-            if constraint.vm in kept and constraint.kind is ConstraintKind.PREFER:
+        for constraint in _list_lost(intent):
+            if intent.undoes and _is_among(constraint, kept):
                 continue  # The move itself has made and kept it.
-            change = plan_again(cluster, constraint)
+            vm = cluster.vm(constraint.vm)
+            present = find_preference(cluster, vm) if vm else None
+            replaced = present if present and _is_among(present, kept) else None
+            change = plan_again(cluster, constraint, replaced)
             if change is not None and change.steps not in restored:
                 yield change
+
+
+def _is_among(constraint: Constraint, moves: Collection[tuple[str, str]]) -> bool:
+    """Return whether this is the constraint of one of these moves, each a VM with its target."""
+    is_of_a_move = constraint.kind is ConstraintKind.PREFER and constraint.expires is None
+    return is_of_a_move and (constraint.vm, constraint.node) in moves
 
 
 def _describe_location(cluster: Cluster, name: str) -> str:
@@ -210,7 +239,11 @@ async def _propose_moves_back(context: Context, past: PastAction) -> MoveProposa
             possible.append(plan.verdict)
     if not possible:
         raise Refused(f"no VM can move back now: {'; '.join(reasons)}", fix="nothing was changed")
-    refused = (Remark(reason, Level.CAUTION) for reason in reasons)
-    options = MoveOptions(undoes=past.at)
-    proposal = await propose_moves(context, f"Undo {past.what}", possible, options, refused)
+    remarks = [Remark(reason, Level.CAUTION) for reason in reasons]
+    title, options = f"Undo {past.what}", MoveOptions(undoes=past.at, going_home=past.going_home)
+    proposal = await propose_moves(context, title, possible, options, remarks)
+    if proposal.refusal is not None and past.going_home:
+        # VMs that are tied together may be unable to move apart. The next undo restores the homes.
+        options = MoveOptions(undoes=past.at)
+        proposal = await propose_moves(context, title, possible, options, remarks)
     return replace(proposal, label="Move back")

@@ -87,7 +87,7 @@ class BoardTrial(Trial):
         self._note(f"{step} is confirmed")
         self.conduct[self.main].add_plan(proposal_document(proposal), self._planned_on)
         self.referee.confirm((), lambda: False)
-        if step.operation.displaces and proposal.plan.keep:
+        if step.operation.displaces and proposal.plan.keeps(step.subject):
             self._kept.add(f"cli-prefer-{step.subject}")
 
     def note_message(self, process: Process, message: str, *, is_result: bool) -> None:

@@ -31,7 +31,6 @@ class Reason(StrEnum):
     CONFIRMED_REMOVAL = "the confirmed plan removed the setting"
     RESOURCE_REMOVED = "the setting was removed with its resource"
     LAST_INSTANT = "an event undid the goal in the last second"
-    WILL_RETURN = "the scheduler returned the VM, as confirmed"
     DISTURBED = "a recent disturbance touched the goal"
     HARMED = "a guest or a node of the operation came to harm by accident"
     BARE_COMMAND_FAILS = "the bare command would have failed or done harm"

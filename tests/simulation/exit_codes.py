@@ -27,24 +27,21 @@ def check_exit_code(trial: Trial, process: Process) -> Iterator[str]:
         for vm in _list_left_behind(trial, process):
             yield f"{process} has needlessly left {vm} on its node: {line}"
         return
-    if not trial.is_at_goal() and not accept(_excuse_missed_goal(trial, process), "exit code 0"):
+    if not trial.is_at_goal() and not accept(_excuse_missed_goal(trial), "exit code 0"):
         yield f"{process} exited with 0, but has not done it: {line}"
     for harm, excuse in trial.referee.excused.items():
         if excuse.reason is Limit.STALE_ARRIVAL and harm.victim in trial.conduct[process].touched:
             yield f"{process} exited with 0, but {harm}"
 
 
-def _excuse_missed_goal(trial: Trial, process: Process) -> Reason | None:
+def _excuse_missed_goal(trial: Trial) -> Reason | None:
     if trial.operation.chooses_moves and not _could_move_freely(trial):
         return Reason.NO_FREE_MOVE
     if trial.at_goal_at is None:
         return None
     if trial.state.now - min(trial.at_goal_at, trial.disturbed_at) <= BLIND_S:
         return Reason.LAST_INSTANT
-    *_, end = _play_bare_commands(trial, trial.outset)
-    returns = end.moved and not trial.operation.goal(end.state, trial.roles)
-    is_confirmed = any(plan.get("returns_to") for plan in trial.conduct[process].plans)
-    return Reason.WILL_RETURN if returns and is_confirmed else None
+    return None
 
 
 def _could_move_freely(trial: Trial) -> bool:

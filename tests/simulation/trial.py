@@ -246,7 +246,11 @@ class Trial:
         return [each for each in self.conduct if not each.ended.is_set()]
 
     def is_purpose(self, setting: str) -> bool:
-        return bool(re.search(self.fill(self.operation.changes), setting))
+        plans = (plan for conduct in self.conduct.values() for plan in conduct.plans)
+        kept = {f"cli-prefer-{vm}" for plan in plans for vm in plan.get("kept", ())}
+        return get_id(setting) in kept or bool(
+            re.search(self.fill(self.operation.changes), setting)
+        )
 
     async def _all_ended(self) -> None:
         while running := self.list_running():

@@ -15,11 +15,9 @@ from backends.analysis.moves.verdict import count_pending, deciding_state
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
-from backends.model.keys import own_key
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.text import some_of
 from backends.operations.checks.measurements import estimate_migrations
 from backends.operations.checks.on_fail_block import protections
 from backends.operations.states import require_vm
@@ -211,29 +209,23 @@ class MoveAction:
         vms = _list_arriving(self._runner.backend.cluster, vms, node)
         choices = Choices()
         editor = PlanEditor(self._runner, self._doctor.examine)
-        returning: set[str] = set()
-
-        async def propose() -> MoveProposal:
-            options = MoveOptions(
-                protect="protect" in choices, keep="keep" in choices, only=frozenset(returning)
-            )
-            async with self._measuring:
-                context = replace(editor.context, pending=self._queue.pending)
-                return await propose_move(context, vms, node, options)
+        would_return = False
 
         async def make(_variant: int) -> Confirmation:
+            nonlocal would_return
             if reason := self._queue.objection_to_move(vms):
                 return refused(reason)
-            proposal = await propose()
-            if not returning:
-                for verdict in proposal.migrations.verdicts:
-                    returning.update(verdict.returning)
-                if returning:
-                    # This happens only once, so that the operator can untick it again.
-                    choices.tick("keep")
-                    proposal = await propose()
-            if returning and proposal.plan.keep:
-                proposal = proposal.with_leading_warnings(_explain_kept_constraints(returning))
+            options = MoveOptions(protect="protect" in choices)
+            if would_return:  # The checkbox is then only about those that would.
+                options = replace(options, may_return="keep" not in choices)
+            else:
+                options = replace(options, keep="keep" in choices)
+            async with self._measuring:
+                context = replace(editor.context, pending=self._queue.pending)
+                proposal = await propose_move(context, vms, node, options)
+            if proposal.plan.returning and not would_return:
+                would_return = True
+                choices.tick("keep")
             return editor.dialog(proposal, move, _list_switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
@@ -242,14 +234,6 @@ class MoveAction:
         """Queue the confirmed moves, and unmark the dropped VMs that were not left out."""
         self._board.unmark(vm for vm in dropped if vm not in proposal.context.edits.left_out)
         self._queue.enqueue(proposal)
-
-
-def _explain_kept_constraints(returning: Iterable[str]) -> str:
-    """Say why the constraints of these VMs are kept, and how to remove them."""
-    return (
-        f"Pacemaker would undo this move of {some_of(sorted(returning))}, so its "
-        f"constraint is kept. To remove it later, press {own_key('c')} on the card."
-    )
 
 
 def _list_arriving(cluster: Cluster, vms: tuple[str, ...], node: str) -> tuple[str, ...]:
@@ -293,5 +277,6 @@ def _list_switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]
     replaces = all(find_preference(cluster, vm) for vm, _ in trips)
     would_return = any(verdict.returns_to for verdict in verdicts)
     if "keep" in choices or would_return or replaces:
-        where = verdicts[0].node if len(verdicts) == 1 else "the targets"
+        nodes = {verdict.node for verdict in verdicts}
+        where = verdicts[0].node if len(nodes) == 1 else "the targets"
         yield choices.switch("keep", "k", f"keep the constraint: prefer {where}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.analysis.constraints import plan_clearing
+from backends.analysis.constraints import find_preference, plan_clearing
 from backends.analysis.op_history import ran_on_before
 from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.commands import constraint_commands, history_commands
@@ -72,8 +72,11 @@ def move_commands(
             if ran_on_before(vms[name], target):
                 commands.append(history_commands.clear_node_history(name, target))
         commands.append(constraint_commands.moves(targets, keep=keep))
-        if not keep:
-            commands += (plan_clearing(cluster, vms[name], targets[name]) for name in wave)
+        for name, target in targets.items():
+            if not keep:
+                commands.append(plan_clearing(cluster, vms[name], target))
+            elif find_preference(cluster, vms[name]):
+                commands.append(constraint_commands.keep_move(name, target))
     return tuple(commands)
 
 

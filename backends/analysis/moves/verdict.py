@@ -130,8 +130,9 @@ def assess_move(
     own, others = _split_actions(prediction.moved, vms)
     # The prediction is without the VMs' own preferences, but one for the target is restored.
     known = filter(None, map(cluster.vm, vms))
-    are_going_home = all(prefers(cluster, vm, node) for vm in known)
-    afterwards = () if are_going_home else tuple(prediction.cleared or ())
+    going_home = {vm.id for vm in known if prefers(cluster, vm, node)}
+    cleared = () if going_home == {*vms} else prediction.cleared or ()
+    afterwards = tuple(action for action in cleared if action.resource not in going_home)
     actions = (*own.values(), *others, *afterwards)
 
     refusals = tuple(_explain_unmoved(cluster, vms, node, own))
@@ -389,10 +390,7 @@ def how_to_keep(verdict: Verdict) -> Iterator[str]:
     """Yield advice on keeping VMs on the target, if they would return."""
     if verdict.returns_to is not None:
         names = all_of(verdict.returning or verdict.vms)
-        yield (
-            f"to keep {names} on {verdict.node}, keep the constraint of the move (k in the "
-            "dialog, migrate --keep)"
-        )
+        yield f"to keep {names} on {verdict.node}, keep the constraint of the move"
 
 
 def _list_other_migrating(verdict: Verdict) -> tuple[str, ...]:
@@ -427,7 +425,7 @@ def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
             f"wait until it runs on {verdict.node} and no longer on {vm.node}, and check that it "
             "was not restarted"
         )
-    yield "keep the constraint, as requested" if keep else "remove the constraint"
+    yield "keep the constraint" if keep else "remove the constraint"
 
 
 def _find_deadline_s(vms: Sequence[VM]) -> float | None:

@@ -135,6 +135,14 @@ def restore_preference(preference: Constraint, target: str | None, xml: str = ""
     )
 
 
+def keep_move(vm: str, target: str) -> Command:
+    """Return the edit that makes the constraint of a move the VM's own preference, so that the one
+    which it has displaced is forgotten."""
+    kept = Constraint(f"cli-prefer-{vm}", vm, target, ConstraintKind.PREFER)
+    purpose = f"keep the preference of {vm} for {target}"
+    return permanent(replace(restore_preference(kept, target), purpose=purpose))
+
+
 def delete_constraint(name: str) -> Command:
     """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
     cluster."""

@@ -41,6 +41,8 @@ class PastAction(Struct, frozen=True):
     """The change that undoes the action."""
     moves: tuple[tuple[str, str], ...] = ()
     """The VMs that have to move back, each with its node."""
+    going_home: frozenset[str] = frozenset()
+    """Those of them that get back their preference for that node."""
     standby: str | None = None
     """The node whose standby has to end."""
     why_not: str = ""

@@ -131,9 +131,10 @@ class Editor:
                 apply_commands(self._root, [replace(edit, edit=None)])
                 new = {*constraints}
                 before, after = _index_preferences(old - new), _index_preferences(new - old)
+                is_move = not lasts or bool(edit.edit and edit.edit.moves)
                 for vm in sorted((before | after).keys() & self._resources.keys() - unrecorded):
-                    target = None if lasts or vm not in after else after[vm].get("node")
-                    self._note_move(vm, before.get(vm), target)
+                    target = after[vm].get("node") if is_move and vm in after else None
+                    self._note_move(vm, before.get(vm), target, lasts=lasts)
 
     def _set_turns(self, orders: Sequence[etree._Element], constraints: etree._Element) -> None:
         """The earlier turns of these VMs go, since they might close a loop."""
@@ -150,7 +151,9 @@ class Editor:
         self._set(self._open(vm), Setting(STICKINESS, LOWERED), lasts=False)
         return f"lower the {STICKINESS} of {vm} for this move"
 
-    def _note_move(self, vm: str, replaced: etree._Element | None, target: str | None) -> None:
+    def _note_move(
+        self, vm: str, replaced: etree._Element | None, target: str | None, *, lasts: bool
+    ) -> None:
         """Record that the VM's `cli-prefer` constraint is that of a move to `target`, or no longer
         is. `replaced`: the constraint that it had. A move takes over from another operation both
         the protection, and the duty to restore the VM's own preference."""
@@ -160,6 +163,8 @@ class Editor:
             if record.prefers and replaced is not None and record.prefers == node_of(replaced):
                 displaced = record.displaced
             records.store(resource, replace(record, prefers=None, displaced=None))
+        if lasts and displaced is None:
+            return  # Otherwise the preference has to be restored if the VM does not arrive.
         if target is not None:
             self._take_over(resource)
             node = self._owner.evacuates  # A rolling reboot empties one after the other.

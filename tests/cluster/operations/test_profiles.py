@@ -193,9 +193,6 @@ async def test_a_copy(
 async def test_vmferry_dies_during_the_copy(
     _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, operator: Operator
 ) -> None:
-    async with connect(TARGET) as backend:
-        await backend.settled()
-        returns_to = (await backend.plan(["web2"], TARGET)).verdict.returns_to
     words = ("migrate", "web2", TARGET, "--yes")
     with held(settled_lab, "web2"), operator.running(*words) as running:
         running.until(lambda: is_copying(settled_lab, "web2"), "the copy")
@@ -203,8 +200,7 @@ async def test_vmferry_dies_during_the_copy(
     async with connect(TARGET) as backend:
         await finish(backend, journal)
         assert journal.results.read(backend.cluster)[0].target == TARGET
-        # With little stickiness it goes home again, and stays protected until it is there.
-        assert found(backend, "web2").node == (returns_to or TARGET)
+        assert found(backend, "web2").node == TARGET
     aftermath.check_harm(set(), Cause.WARNED)
 
 

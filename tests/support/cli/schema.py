@@ -299,6 +299,7 @@ class _Plan(ProposalSchema):
     steps: list[str]
     deadline_s: float | None
     returns_to: str | None
+    kept: list[str]
     expected_failures: list[str]
     shutdown_limits_s: dict[str, float | None]
     improvements: list[str]

@@ -106,7 +106,7 @@ def test_a_ban_that_a_move_drops_is_named_in_its_first_step() -> None:
 def test_what_is_to_be_kept_names_the_target_from_now_on() -> None:
     steps, warnings, commands = planned(web1(prefer("alpha"), ban("charlie")), keep=True)
     assert not any("--clear" in command for command in commands)
-    assert steps[-1] == "keep the constraint, as requested"
+    assert steps[-1] == "keep the constraint"
     assert "cli-prefer-web1 will point to bravo" in warnings[0]
 
 

@@ -80,7 +80,7 @@ def test_a_vm_that_will_return_is_a_verdict_of_its_own_and_can_be_kept() -> None
     found = verdict(MIGRATES, cleared=(back,))
     assert (found.kind, found.title) == (RETURNS, "WILL RETURN to alpha")
     assert found.reasons[0].startswith("web1 will return to alpha")
-    assert any("migrate --keep" in warning for warning in make_plan(PICTURE, found).warnings)
+    assert any("keep the constraint" in warning for warning in make_plan(PICTURE, found).warnings)
     document = plan_document(make_plan(PICTURE, found))
     assert (document["verdict"], document["returns_to"]) == ("LIVE WITH SIDE EFFECTS", "alpha")
     stays = plan_document(plan(MIGRATES))

@@ -238,7 +238,8 @@ def _overview_document(overview: Overview) -> dict[str, object]:
 def move_document(proposal: MoveProposal) -> dict[str, object]:
     """What `preview` and `migrate` print."""
     plan, cluster = plan_of(proposal), proposal.context.backend.cluster
-    document = {**plan_document(plan), **proposal_document(proposal)}
+    kept = [*filter(proposal.plan.keeps, plan.vms)]
+    document = {**plan_document(plan), "kept": kept, **proposal_document(proposal)}
     failing = {*plan.verdict.expected_failures} - {*proposal.migrations.protected}
     if plan.verdict.kind is VerdictKind.FAILS and any(
         vm.id in failing and vm.migrate_to_on_fail != "block" for vm in cluster.vms

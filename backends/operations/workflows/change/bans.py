@@ -139,18 +139,21 @@ def plan_lift(request: Request) -> Change | str:
     )
 
 
-def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
-    """Plan to restore a removed ban or preference; `None` if it has expired, or if another
-    constraint has its id."""
+def plan_again(
+    cluster: Cluster, removed: Constraint, replaced: Constraint | None = None
+) -> Change | None:
+    """Plan to restore a removed ban or preference; `None` if it has expired, or if a constraint
+    other than `replaced` has its id."""
     vm, end = cluster.vm(removed.vm), parse_expiry(removed)
     if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
-    if any(each.id == removed.id for each in vm.constraints):
+    present = next((each for each in vm.constraints if each.id == removed.id), None)
+    if present == removed or present not in (None, replaced):
         return None
     kind = ChangeKind.BAN if removed.kind is ConstraintKind.BAN else ChangeKind.PREFER
     left_s = None if end is None else end - cluster.taken_at
-    steps, undo = (_step_to_set(removed),), (_step_to_lift(removed),)
-    return Change(kind, steps, undo, vm.id, vm.node or "", lifetime_s=left_s)
+    step = _step_to_set(removed) if present is None else _step_to_overwrite(removed)
+    return Change(kind, (step,), (_step_to_lift(removed),), vm.id, vm.node or "", lifetime_s=left_s)
 
 
 def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:

@@ -35,6 +35,7 @@ from backends.operations.planning.proposal import (
     Work,
 )
 from backends.operations.planning.spec import OperationSpec, Order
+from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.workflows.move.in_place import InPlace, set_in_place
@@ -48,11 +49,16 @@ class MoveOptions(Struct, frozen=True):
     protect: bool = False
     """Set `on-fail=block` first, and keep it."""
     keep: bool = False
-    """Keep the constraint of the move."""
+    """Keep the constraint of each move."""
+    may_return: bool = False
+    """Remove the constraint even of a VM that Pacemaker would then move away again."""
     undoes: float | None = None
     """When the action began that these moves undo."""
-    only: frozenset[str] = frozenset()
-    """The VMs that `keep` applies to, if not to all."""
+    going_home: frozenset[str] = frozenset()
+    """The VMs that are to prefer their targets again, as they did before the undone action."""
+    returning: Mapping[str, str] = {}
+    """The VMs that keep their constraints because they would not stay otherwise, each with the node
+    where it would go. `propose_moves` finds them."""
     waiting: frozenset[str] = frozenset()
     """The VMs that need memory which earlier moves free."""
     are_optional: bool = False
@@ -61,7 +67,7 @@ class MoveOptions(Struct, frozen=True):
 
     def keeps(self, vm: str) -> bool:
         """Return whether the location constraint of this VM's move stays afterwards."""
-        return self.keep and (vm in self.only or not self.only)
+        return self.keep or vm in self.going_home or vm in self.returning
 
 
 MoveProposal = Proposal[MoveOptions]
@@ -86,10 +92,15 @@ async def propose_moves(
     rows: Iterable[Row] = (),
 ) -> MoveProposal:
     """Propose the moves of the scheduler's verdicts, as the operator has edited them. If one is
-    refused, all are. If they overfill a node, the fallback moves those that fit."""
+    refused, all are. If they overfill a node, the fallback moves those that fit. A VM that would
+    not stay on its target keeps the constraint of its move."""
     vms = [vm for each in verdicts for vm in each.vms]
     # One VM that the operator has named needs no table. One that vmferry has chosen gets one.
     is_single = len(vms) == 1 and not options.are_optional
+    verdicts = await _apply_edits(context, verdicts, context.edits, options)
+    while not options.may_return and (returning := _find_returning(verdicts, options)):
+        options = replace(options, returning={**options.returning, **returning})
+        verdicts = await _apply_edits(context, verdicts, PlanEdits(), options)
     blank = Proposal(
         context=context,
         plan=options,
@@ -105,7 +116,6 @@ async def propose_moves(
         ),
         briefing=Briefing(effects=tuple(effects)),
     )
-    verdicts = await _apply_edits(context, verdicts, context.edits, options)
     whole = await _draft_and_complete(blank, verdicts)
     if not is_single and any(verdict.busy for verdict in whole.migrations.verdicts):
         report = replace(whole.work.facts.report, awaits_jobs=True)  # The others can go first.
@@ -116,6 +126,17 @@ async def propose_moves(
     blank = replace(blank, context=whole.context)
     fallback = await _propose_harmless_part(blank, verdicts, whole.table.overview.rows)
     return replace(whole, fallback=fallback)
+
+
+def _find_returning(verdicts: Iterable[Verdict], options: MoveOptions) -> dict[str, str]:
+    """Return the VMs that lose their constraints and would then leave their targets, each with the
+    node where it would go."""
+    found = {}
+    for verdict in verdicts:
+        for vm in verdict.returning:
+            if verdict.returns_to and not options.keeps(vm):
+                found[vm] = verdict.returns_to
+    return found
 
 
 async def _propose_harmless_part(
@@ -161,8 +182,10 @@ async def _apply_edits(
             if vm not in edits.left_out:
                 target = edits.targets.get(vm, verdict.node)
                 alike.setdefault((target, options.keeps(vm)), []).append(vm)
-        for (node, _), vms in alike.items():
+        for (node, keep), vms in alike.items():
             is_same = (tuple(vms), node) == (verdict.vms, verdict.node)
+            if keep and not options.keep:
+                is_same = False  # It may have been judged with the removal of its constraints.
             edited.append(verdict if is_same else await judge(vms, node))
     # The operator may also have given a target to a VM that was to stay.
     planned = {vm for each in edited for vm in each.vms}
@@ -266,11 +289,16 @@ def _add_commands(
     moves = _list_move_commands(draft, targets, tied)
 
     warnings: list[str] = []
+    if returning := [vm for vm in targets if vm in options.returning]:
+        warnings.append(_warn_of_kept(returning))
     for verdict in draft.migrations.verdicts:
         warnings += how_to_keep(verdict)
     for vm in vms:
         warnings += describe(cluster, vm, targets[vm.id], keep=options.keeps(vm.id))
-    briefing = draft.briefing.plus(effects=options.in_place.describe(cluster), warnings=warnings)
+    effects = [*options.in_place.describe(cluster)]
+    if homes := [f"{vm} for {node}" for vm, node in targets.items() if vm in options.going_home]:
+        effects.append(Remark(f"This restores the preference of {some_of(homes)}."))
+    briefing = draft.briefing.plus(effects=effects, warnings=warnings)
     commands = (*preparations, *moves)
     return replace(
         draft,
@@ -278,6 +306,12 @@ def _add_commands(
         migrations=replace(draft.migrations, protected=protected),
         briefing=replace(briefing, steps=tuple(command.purpose for command in preparations)),
     )
+
+
+def _warn_of_kept(vms: Sequence[str]) -> str:
+    """Say why these VMs keep the constraints of their moves."""
+    kept = "its constraint is kept" if len(vms) == 1 else "their constraints are kept"
+    return f"Pacemaker would undo this move of {some_of(vms)}, so {kept}"
 
 
 def _list_move_commands(
@@ -296,7 +330,11 @@ def _list_move_commands(
 
 def plan_of(proposal: MoveProposal) -> Plan:
     """Convert the proposal of a move to one node into the `Plan` that the command line prints."""
-    [verdict] = proposal.migrations.verdicts
+    verdict = _join_verdicts(proposal.migrations.verdicts)
+    if returning := proposal.plan.returning:
+        # The constraint that stays is a side effect, and scripts can still see why it stays.
+        kind = max(verdict.kind, VerdictKind.SIDE_EFFECTS, key=lambda each: each.rank)
+        verdict = replace(verdict, kind=kind, returns_to=next(iter(returning.values())))
     plan = make_plan(proposal.context.backend.cluster, verdict, keep=proposal.plan.keep)
     timeouts = (
         each.timeout_s for each in proposal.migrations.safeguards.vms if each.vm in plan.vms
@@ -308,6 +346,19 @@ def plan_of(proposal: MoveProposal) -> Plan:
         commands=proposal.work.commands,
         improvements=proposal.briefing.improvements,
         deadline_s=next(timeouts, None) or plan.deadline_s,
+    )
+
+
+def _join_verdicts(verdicts: Sequence[Verdict]) -> Verdict:
+    """Return one verdict for moves to the same node that were judged apart."""
+    worst = max(verdicts, key=lambda each: each.kind.rank)
+    return replace(
+        worst,
+        vms=tuple(vm for each in verdicts for vm in each.vms),
+        reasons=tuple(reason for each in verdicts for reason in each.reasons),
+        actions=tuple(action for each in verdicts for action in each.actions),
+        reboots=tuple(vm for each in verdicts for vm in each.reboots),
+        expected_failures=tuple(vm for each in verdicts for vm in each.expected_failures),
     )
 
 
@@ -338,11 +389,10 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
 def _list_misplaced(
     verdicts: Iterable[Verdict], vms: Collection[str], cluster: Cluster
 ) -> Iterator[str]:
-    """Describe each of these VMs that is not on its target, unless its plan has said that it will
-    return."""
+    """Describe each of these VMs that is not on its target."""
     for verdict in verdicts:
         for vm in filter(None, map(cluster.vm, verdict.vms)):
-            if vm.id in vms and vm.node != verdict.node and verdict.returns_to is None:
+            if vm.id in vms and vm.node != verdict.node:
                 yield f"{standing_text(vm)}, not on {verdict.node}"
 
 
@@ -372,10 +422,23 @@ async def _run_moves(proposal: MoveProposal, run: Run) -> None:
 async def _take_turn(
     queue: MoveQueue, moves: Collection[Move], proposal: MoveProposal, run: Run
 ) -> None:
-    """Carry out these moves of a queue, and say which of them it has skipped."""
+    """Carry out these moves of a queue. Say which of them it has skipped, and which constraints
+    stay although the operator has not asked for that."""
     await set_in_place(run, proposal.plan.in_place)
     await queue.run(run, moves)
+    done = [item.move for item in queue.state.having(ItemState.DONE) if item.move in moves]
+    if kept := [move for move in done if move.vm in proposal.plan.returning]:
+        run.say(Stage.DONE, _describe_kept(kept))
     queue.report_skipped(moves, run.report)
+
+
+def _describe_kept(moves: Sequence[Move]) -> str:
+    """Say that the constraints of these finished moves hold their VMs on the targets."""
+    nodes = all_of(dict.fromkeys(move.node for move in moves))
+    vms = [move.vm for move in moves]
+    if len(vms) == 1:
+        return f"{vms[0]} is on {nodes}, and the constraint cli-prefer-{vms[0]} keeps it there"
+    return f"{some_of(vms)} are on {nodes}, and their cli-prefer constraints keep them there"
 
 
 MOVE = OperationSpec(

@@ -25,6 +25,7 @@ from backends.analysis.states import standing_text
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM, Cluster
+from backends.model.commands.constraint_commands import keep_move
 from backends.model.errors import Refused, WorkflowFailed, join_errors
 from backends.model.plan import ActionKind, Command
 from backends.model.record import Record
@@ -182,9 +183,11 @@ def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bo
 async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
     """Remove the moves' location constraints and temporary settings, such as `on-fail=block` and
     the maintenance mode of dependent resources, in one CIB write. A move with `keep` leaves its
-    constraint, and the settings on its own VM. Raises `Refused`."""
+    constraint, and the settings on its own VM. It replaces the VM's own preference only if the VM
+    has arrived. Raises `Refused`."""
     names = {each.vm for each in moves}
-    kept = {each.vm for each in moves if each.keep}
+    with_home = {each.resource for each in run.records if each.displaced and not each.evacuates}
+    kept = {each.vm for each in moves if each.keep} - with_home
 
     def list_edits(cluster: Cluster) -> list[Command]:
         """Return the removals of the moves' location constraints, except those that are meant to
@@ -192,7 +195,11 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
         edits = []
         for move in moves:
             vm = cluster.vm(move.vm)
-            if vm is not None and not move.keep:
+            if vm is None or vm.id in kept:
+                continue
+            if move.keep and vm.node == move.target and is_preferred_on(vm, move.target):
+                edits.append(keep_move(vm.id, move.target))
+            else:
                 # What stood in the way of a move stays if the VM has not arrived.
                 removed = move.removed if vm.node == move.target else ()
                 edits += clearing_own(cluster, vm, move.target, removed, move.preference)

@@ -13,7 +13,7 @@ from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
@@ -33,7 +33,10 @@ def make_intent(run: Run, plan: Plan, item: QueueItem) -> MoveIntent:
     if plan.verdict.kind is VerdictKind.REFUSED:
         raise Refused("; ".join(plan.verdict.reasons))
     vm = require_vm(run.cluster, item.vm)
-    removed = () if plan.keep else removed_by_move(run.cluster, vm, plan.node)
+    removed = removed_by_move(run.cluster, vm, plan.node)
+    if plan.keep:  # The preference is replaced rather than removed.
+        bans = tuple(each for each in removed if each.kind is ConstraintKind.BAN)
+        removed = bans if item.move.permanent else ()
     require_known(vm.id, [each.id for each in removed], run.constraints)
     return MoveIntent(
         vm=vm.id,
