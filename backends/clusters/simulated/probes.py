@@ -482,6 +482,7 @@ _ANSWERS: Mapping[str, Answer] = {
     "hostname": _hostname,
     "clock": _clock,
     "config files": _config_files,
+    "mounts": lambda *_: "ext4 /\n",
     "contents": _contents,
     "definitions": _domains,
     "lacks for a start": _nothing,

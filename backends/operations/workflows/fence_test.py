@@ -196,7 +196,7 @@ def why_cannot_fence(cluster: Cluster, name: str) -> str | None:
     if not node.standby or list_vms_on(cluster, name):
         return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
     if cluster.fencing_enabled is False:
-        return "fencing is off (stonith-enabled=false)"
+        return "fencing is off"
     mark = node.rolling_reboot or ""
     return why_reserved(node) or why_cannot_leave_service(
         cluster, name, mark, list_standby_voters(cluster)

@@ -72,6 +72,7 @@ def make(
         )
         for node in known
     }
+    release = Release(3, 0, 2) if "fencing-enabled" in (options or {}) else Release(2, 1, 5)
     whole = cluster or Cluster(quorum=True)
     return CheckContext(
         cluster=Cluster(
@@ -85,9 +86,10 @@ def make(
         ),
         configuration=CibResources(
             options or {},
-            fences(options or {}, Release(3, 0, 2)),
+            fences(options or {}, release),
             {each.id: each for each in (*(own for _, own in pairs), *others)},
             frozenset(dependent),
+            release=release,
         ),
         facts=facts,
         predictions=predictions or {},

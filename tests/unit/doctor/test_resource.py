@@ -195,6 +195,31 @@ class TestConfigFile:
     def test_missing(self) -> None:
         assert self.sums(alpha="1", bravo=None) == [(State.WRONG, "bravo", "web1")]
 
+    @pytest.mark.parametrize(
+        ("on_alpha", "on_bravo", "is_lost"),
+        [
+            ("nfs4   /vm\n", "", True),
+            ("nfs4   /vm\n", "autofs /vm\n", True),
+            ("nfs4   /vm\n", "nfs4   /vm\n", False),
+            ("nfs4   /v\n", "", False),
+            ("xfs    /vm\n", "", False),
+        ],
+    )
+    def test_no_copy_is_advised_into_the_mount_point_of_a_lost_share(
+        self, on_alpha: str, on_bravo: str, is_lost: bool
+    ) -> None:
+        root, mounts = "ext4   /\n", domain_file.MOUNTS
+        context = make(
+            {
+                "alpha": {"config files": f"1  {self.FILE}\n", mounts.name: root + on_alpha},
+                "bravo": {"config files": "", mounts.name: root + on_bravo},
+            }
+        )
+        assert list(domain_file.further_probes(context, "alpha")) == [mounts]
+        finding = only(domain_file.judge, context, "config file")
+        assert ("/vm (nfs4) is not mounted" in finding.seen) is is_lost
+        assert finding.fixes[0].lines[-1].startswith("mount /vm" if is_lost else "scp ")
+
     def test_missing_everywhere(self) -> None:
         assert len(self.sums(alpha=None, bravo=None)) == 2
 
@@ -221,6 +246,18 @@ class TestCluster:
         renamed = make(others=[FENCING], options={"fencing-enabled": "false"})
         assert only(fencing.judge, renamed, "fencing").state is State.WRONG
         assert only(fencing.judge, make(), "fencing").state is State.WRONG
+
+    @pytest.mark.parametrize(
+        ("off", "advised"),
+        [
+            (["stonith-enabled"], "stonith-enabled"),
+            (["fencing-enabled"], "fencing-enabled"),
+            (["stonith-enabled", "fencing-enabled"], "fencing-enabled"),
+        ],
+    )
+    def test_fencing_is_turned_on_by_the_option_that_counts(self, off, advised) -> None:
+        finding = only(fencing.judge, make(options=dict.fromkeys(off, "false")), "fencing")
+        assert finding.fixes[-1].lines[0].endswith(f"--name {advised} --update true")
 
     @pytest.mark.parametrize(
         ("option", "value", "state"),

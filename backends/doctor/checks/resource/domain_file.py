@@ -12,11 +12,15 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import product
+from pathlib import PurePosixPath
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.guest import drift, stored
 from backends.doctor.checks.storage import providers
-from backends.doctor.checks.storage.paths import PathInfo
+from backends.doctor.checks.storage.disks import managed_mounts
+from backends.doctor.checks.storage.filesystem_types import SHARED
+from backends.doctor.checks.storage.fixes import probe_again
+from backends.doctor.checks.storage.paths import Mount, PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.model.cluster import VM
@@ -26,6 +30,7 @@ from backends.model.replace import replace
 
 _CHECK = "config file"
 _NAME_LINES = "name lines"
+MOUNTS = Probe.of("mounts", "findmnt", "-ln", "-o", "FSTYPE,TARGET", is_quick=True)
 _COMMENT = re.compile(r":\s*<!--.*-->\s*$")
 _NAME_ALONE = re.compile(r"\s*<name>[^<]*</name>\s*")
 
@@ -40,6 +45,19 @@ def _probes(context: CheckContext) -> tuple[Probe, ...]:
     files = stored.list_paths(context)
     names = Probe.of(_NAME_LINES, "grep", "-asH", "-m1", "<name>", "--", *files)
     return (*stored.checksum_probes(context), names) if files else ()
+
+
+def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    """Ask for the mounts only if the nodes disagree about a file."""
+    if _have_different_files(context):
+        yield MOUNTS
+
+
+@cached_per_context
+def _have_different_files(context: CheckContext) -> bool:
+    nodes = [node for node in context.nodes if context.output(node, stored.CHECKSUMS).ok]
+    known = [stored.checksums(context, node) for node in nodes]
+    return any(each != known[0] for each in known)
 
 
 def why_nameless(context: CheckContext, vm: VM, node: str) -> str | None:
@@ -104,12 +122,45 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         reference = _reference(here, vm.node)
         for node, checksum in here.items():
             if checksum is None or checksum != reference:
-                finding = _bad(vm.id, node, file, checksum is None, _from(here, reference))
+                source = _from(here, reference)
+                finding = _bad(vm.id, node, file, checksum is None, source)
+                if source is not None:
+                    finding = _with_lost_share(context, finding, file, node, source)
                 if node != vm.node and _is_on_failover(context, file):
                     # Pacemaker mounts it before a start. A copy would land below the mount point.
                     impact = Impact(finding.effect or Effect.RISKY)
                     finding = replace(finding, impact=impact, fixes=())
                 yield finding
+
+
+def _with_lost_share(
+    context: CheckContext, finding: Finding, file: str, node: str, source: str
+) -> Finding:
+    """Name the share if `node` has not mounted it. A copy would land below the mount point."""
+    theirs, own = _find_mount(context, source, file), _find_mount(context, node, file)
+    if theirs is None or theirs.fstype not in SHARED:
+        return finding
+    if not context.output(node, MOUNTS.name).ok or (own and own.fstype in SHARED):
+        return finding
+    if (resource := managed_mounts(context).get(theirs.target)) is not None:
+        lines = probe_again(resource, node)
+    else:
+        hint = f"# this needs an entry in /etc/fstab that mounts it as on {source}"
+        lines = (hint, shlex.join(("mount", theirs.target)))
+    seen = f"{finding.seen}, because {theirs.target} ({theirs.fstype}) is not mounted"
+    return replace(finding, seen=seen, fixes=(Fix(lines),))
+
+
+def _find_mount(context: CheckContext, node: str, file: str) -> Mount | None:
+    """Return the mount that the path is on. A later one hides an earlier one."""
+    found = None
+    for line in context.output(node, MOUNTS.name).lines:
+        fstype, _, target = line.partition(" ")
+        mount = Mount("", fstype, target.strip())
+        is_above = PurePosixPath(file).is_relative_to(mount.target)
+        if is_above and (found is None or len(mount.target) >= len(found.target)):
+            found = mount
+    return found
 
 
 def _is_on_failover(context: CheckContext, file: str) -> bool:
@@ -165,4 +216,11 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
     )
 
 
-CHECK = Check(Topic.RESOURCE, _CHECK, judge, probes, before_move=Recheck((_CHECK,), judge, probes))
+CHECK = Check(
+    Topic.RESOURCE,
+    _CHECK,
+    judge,
+    probes,
+    further_probes,
+    before_move=Recheck((_CHECK,), judge, probes, further_probes),
+)

@@ -47,7 +47,9 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
     elif context.configuration.fences is False:
         why = "the VMs of a lost node are started a second time while they may still run there"
         why += ". Test the devices before you turn it on: Pacemaker may fence a node at once"
-        on = Fix(("crm_attribute --type crm_config --name stonith-enabled --update true",))
+        names = configuration.release.options_of_fencing
+        option = next((name for name in names if name in configuration.options), names[-1])
+        on = Fix((f"crm_attribute --type crm_config --name {option} --update true",))
         yield Finding(
             Topic.RESOURCE,
             _CHECK,
@@ -63,8 +65,8 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
             Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,), impact=UNPROTECTED
         )
     elif not used:
-        names = ", ".join(device.id for device in devices)
-        seen = f"no fence device is in use; disabled, or banned from every node: {names}"
+        unused = ", ".join(device.id for device in devices)
+        seen = f"no fence device is in use; disabled, or banned from every node: {unused}"
         fixes = tuple(map(_enable, devices))
         yield Finding(
             Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes, impact=UNPROTECTED
