@@ -30,7 +30,8 @@ from backends.model.replace import replace
 _VIRSH = "virsh -q -c qemu:///system"
 SECRETS = "storage secrets"
 _STORED = '"/etc/libvirt/secrets/$uuid.base64"'
-"""Where the value of a private secret is, which virsh withholds."""
+"""Where the value of a private secret is, which virsh withholds. From 12.1 on, libvirt may encrypt
+values instead, and a private one can then not be read at all."""
 _DIGESTS = rf"""
 list=$({_VIRSH} secret-list) || exit
 printf '%s\n' "$list"
@@ -125,15 +126,24 @@ def advise_value(context: CheckContext, secret: str, node: str, source: str) -> 
     """Return the fix that gives a node the value of `source`, if it has a different one."""
     if not _differs(context, secret, node, source):
         return ()
-    theirs, own = (_uuid(context.output(each, SECRETS), secret) for each in (source, node))
-    return (Fix((_copy_value(source, theirs, own),)),)
+    own = _uuid(context.output(node, SECRETS), secret)
+    return (Fix(_copy_value(context, secret, source, own)),)
 
 
-def _copy_value(source: str, theirs: str | None, own: str | None) -> str:
-    return (
-        f"ssh -n {shlex.quote(source)} cat /etc/libvirt/secrets/{theirs}.base64"
-        f" | {_VIRSH} secret-set-value {own} --file /dev/stdin"
-    )
+def _copy_value(
+    context: CheckContext, secret: str, source: str, own: str | None
+) -> tuple[str, ...]:
+    """Return the lines that set the secret `own`. They read the value as the probe did."""
+    output = context.output(source, SECRETS)
+    theirs = _uuid(output, secret)
+    write = f"{_VIRSH} secret-set-value {own} --file"
+    if secret not in _parse_digests(output):
+        hint = f"# libvirt on {source} does not reveal the value, so put it into FILE, in base64"
+        return hint, f"{write} FILE"
+    read = f"{_VIRSH} secret-get-value {theirs}"
+    if output.stderr:  # virsh has withheld a value, and does not say which.
+        read = shlex.quote(f"{read} 2>/dev/null || cat /etc/libvirt/secrets/{theirs}.base64")
+    return (f"ssh -n {shlex.quote(source)} {read} | {write} /dev/stdin",)
 
 
 def _of_node(context: CheckContext, node: str, secret: str) -> Finding:
@@ -168,7 +178,7 @@ def _copy(context: CheckContext, secret: str) -> tuple[Fix, ...]:
             uuid, ssh = _uuid(output, secret), f"ssh -n {shlex.quote(node)}"
             lines = (
                 f"{ssh} {_VIRSH} secret-dumpxml {uuid} | {_VIRSH} secret-define /dev/stdin",
-                _copy_value(node, uuid, uuid),
+                *_copy_value(context, secret, node, uuid),
             )
             return (Fix(lines),)
     return ()

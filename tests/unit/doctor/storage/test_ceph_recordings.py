@@ -53,7 +53,7 @@ def test_a_guest_cannot_go_to_a_node_that_does_not_open_its_image(state, nodes):
 
 def test_a_wrong_key_is_replaced_by_one_that_works():
     rejected, differing = bad(examine("wrong-key").findings)
-    assert rejected.fixes[0].lines[0].startswith("ssh -n alpha cat")
+    assert rejected.fixes[0].lines[0].startswith("ssh -n alpha virsh")
     assert "different value" in differing.seen
 
 

@@ -11,6 +11,8 @@ from support.storage.cases import bad, context, disk
 
 UUID = "5ec2e700-0000-4000-8000-000000000001"
 LISTED = f" {UUID}   ceph client.libvirt secret\n"
+READABLE = f"{LISTED}digest {UUID} 1a2b\n"
+PRIVATE = "error: Invalid secret: secret is private\n"
 NO_VALUE = f"error: Secret not found: secret '{UUID}' does not have a value\n"
 DEVICES = {
     "luks": disk("/srv/a.img", more=f"<encryption><secret uuid='{UUID}'/></encryption>"),
@@ -19,8 +21,8 @@ DEVICES = {
 }
 
 
-def problems(device, on_bravo):
-    outputs = {"alpha": {secrets.SECRETS: LISTED}, "bravo": {secrets.SECRETS: on_bravo}}
+def problems(device, on_bravo, on_alpha=READABLE):
+    outputs = {"alpha": {secrets.SECRETS: on_alpha}, "bravo": {secrets.SECRETS: on_bravo}}
     return bad(secrets.judge(context(outputs, DEVICES[device])))
 
 
@@ -41,6 +43,22 @@ def test_a_secret_that_is_missing_or_empty_fails_migrations_to_that_node(device,
 def test_an_empty_secret_is_recognized_in_any_language(error, states):
     found = problems("luks", ProbeResult(0, LISTED, f"error: {error}\n"))
     assert [each.state for each in found] == states
+
+
+@pytest.mark.parametrize(
+    ("on_alpha", "asks_virsh", "reads_file"),
+    [
+        (READABLE, True, False),
+        (ProbeResult(0, READABLE, PRIVATE), True, True),
+        (ProbeResult(0, LISTED, PRIVATE), False, False),
+    ],
+    ids=["public, encrypted or not", "private", "private and encrypted"],
+)
+def test_a_value_is_copied_from_where_it_can_be_read(on_alpha, asks_virsh, reads_file):
+    (finding,) = problems("luks", "\n", on_alpha)
+    last = finding.fixes[0].lines[-1]
+    assert ("secret-get-value" in last, ".base64" in last) == (asks_virsh, reads_file)
+    assert last.endswith("--file /dev/stdin" if asks_virsh else "--file FILE")
 
 
 def test_no_answer_is_not_a_missing_secret():
