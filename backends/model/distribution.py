@@ -92,6 +92,7 @@ class Package(Enum):
 
 CHRONY_UNIT = Names(debian="chrony", rhel="chronyd", suse="chronyd")
 ISCSI_LOGIN_UNIT = Names(debian="open-iscsi.service", rhel="iscsi.service", suse="iscsi.service")
+SSH_UNIT = Names(debian="ssh", rhel="sshd", suse="sshd")
 OPTIONS_FOLDER = Names(debian="/etc/default", rhel="/etc/sysconfig", suse="/etc/sysconfig")
 """Where units read the options of their daemons."""
 _INSTALL = Names(debian="apt-get install", rhel="dnf install", suse="zypper install")

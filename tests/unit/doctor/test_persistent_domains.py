@@ -43,7 +43,7 @@ def test_another_domain_in_its_place_keeps_it_away(pair: tuple[str, str]) -> Non
     assert finding.effect is Effect.SENDING_FAILS and finding.paths == (
         MigrationPath(target="bravo"),
     )
-    assert finding.fixes[0].lines == (f"virsh -c qemu:///system undefine {pair[1]}",)
+    assert finding.fixes[0].lines == (f"virsh -c qemu:///system undefine {pair[1]} --keep-nvram",)
 
 
 def test_a_vm_that_libvirt_starts_by_itself_is_wrong() -> None:

@@ -326,6 +326,7 @@ def test_the_setting_of_sshd_is_named_instead_of_its_banner(setting):
     seen, advice = judge_ssh(BANNER + DENIED, setting.lower())
     assert setting in seen and DENIED in seen and "Example" not in seen
     assert "migration_user" in advice and "ssh-copy-id" not in advice
+    assert "systemctl reload ssh\n" in advice, "Ubuntu 24.04 has no unit named sshd"
 
 
 @pytest.mark.parametrize(

@@ -110,6 +110,8 @@ def _judge_vm(
     for other in dict.fromkeys((name, defined.names.get(uuid, name))):
         its_uuid = defined.uuids.get(other)
         if its_uuid is not None and (other == name) != (its_uuid == uuid):
+            # Without the option, libvirt refuses to undefine a domain that has UEFI variables.
+            undefine = ("virsh", "-c", "qemu:///system", "undefine", other, "--keep-nvram")
             yield Finding(
                 Topic.RESOURCE,
                 _CHECK,
@@ -119,7 +121,7 @@ def _judge_vm(
                 "deletes its XML and its TPM: first make sure that nobody needs it",
                 node,
                 vm.id,
-                (Fix((shlex.join(("virsh", "-c", "qemu:///system", "undefine", other)),)),),
+                (Fix((shlex.join(undefine),)),),
                 impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN),
                 paths=(MigrationPath(target=node),),
             )

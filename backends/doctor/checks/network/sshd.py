@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl
 from msgspec import Struct
 
 from backends.doctor.uris import host_of, user_of
+from backends.model.distribution import SSH_UNIT
 from backends.model.findings import Fix, Probe, ProbeResult
 
 Settings = Mapping[str, Sequence[str]]
@@ -26,7 +27,6 @@ sed -n 's/^[^#]* \(AAAA[^ ]*\).*/authorized \1/p' "$home/.ssh/authorized_keys"
 exit 0
 """
 _CONFIG = "/etc/ssh/sshd_config"
-_RELOAD = "sshd -t && systemctl reload sshd"
 _OTHER_WAYS = (
     "# or leave sshd as it is, and set migration_user to an account that may log in and use"
     " libvirt, or migration_transport to tls; either restarts the VM"
@@ -110,4 +110,8 @@ def advise(obstacle: Obstacle, settings: Settings, user: str, target: str) -> tu
         change = f"{append} >> {_CONFIG}"
     else:
         change = f"# in {_CONFIG}, change `{obstacle.setting}` for {user} from the other nodes"
-    return Fix((change, _RELOAD), node=target), Fix((_OTHER_WAYS,), node=target)
+    reloads = (
+        Fix((f"sshd -t && systemctl reload {unit}",), family=family, node=target)
+        for family, unit in SSH_UNIT.by_family().items()
+    )
+    return Fix((change,), node=target), *reloads, Fix((_OTHER_WAYS,), node=target)

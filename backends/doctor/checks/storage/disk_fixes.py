@@ -42,7 +42,7 @@ def advise_shared_storage(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, 
     copy = shlex.join(("virsh", "-c", "qemu:///system", *words, "--transient-job"))
     return (
         Fix((copy,), node=vm.node),
-        Fix(("<source file='SHARED-PATH'/>",), resource.config),
+        Fix(_edit_source(disk, "file", "file='SHARED-PATH'"), resource.config),
         Fix(("# edit that file at once, on every node, or the next start uses the outdated disk",)),
     )
 
@@ -80,7 +80,13 @@ def advise_stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -
         return (Fix((f"{dump}    # compare the nodes",)),)
     if home.stable_device in (None, home.path):
         return (Fix(("ls -l /dev/disk/by-id/",), node=vm.node),)
-    return (
-        Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),
-        AT_NEXT_START,
-    )
+    edit = _edit_source(disk, "block", f"dev='{home.stable_device}'")
+    return Fix(edit, resource.config, restarts=True), AT_NEXT_START
+
+
+def _edit_source(disk: Disk, kind: str, attribute: str) -> tuple[str, ...]:
+    """Return the edit for a new source. libvirt ignores one that does not fit the disk's type."""
+    source = f"<source {attribute}/>"
+    if disk.kind == kind and not disk.volume:
+        return (source,)
+    return (f"{source}, and type='{kind}' in the <disk> of {disk.target}",)

@@ -4,9 +4,11 @@ import json
 
 import pytest
 
-from backends.doctor.checks.storage import sharing, suite
+from backends.doctor.checks.storage import disk_fixes, sharing, suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.resources import Resource
+from backends.domain.model import Disk
+from support.doctor.cases import resource, vm
 from support.storage.cases import bad, block, context, disk, place, places
 
 VOLUME = "/dev/vg/web"
@@ -46,3 +48,17 @@ def test_a_copied_disk_has_to_get_into_the_config_file_of_every_node():
     path = "/var/web.img"
     advice = advise(path, place(path, mount=("/dev/sda1", "ext4", "/")), disk(path))
     assert "blockcopy" in advice and "on every node" in advice
+
+
+@pytest.mark.parametrize(
+    ("local", "changes_type"),
+    [
+        (Disk("vda", "file", "/var/web.img"), False),
+        (Disk("vda", "block", VOLUME), True),
+        (Disk("vda", "file", "/var/web.img", pool="default", volume="web.img"), True),
+    ],
+    ids=["file", "block device", "volume that is a file"],
+)
+def test_a_copied_disk_gets_the_type_of_its_new_source(local, changes_type):
+    _, edit, _ = disk_fixes.advise_shared_storage(vm(), resource(), local)
+    assert ("type='file'" in edit.lines[0]) is changes_type
