@@ -156,8 +156,13 @@ def _caveats(cluster: Cluster, survey: Survey, reports: Sequence[LossReport]) ->
         yield "all VMs are down already"
     if cluster.fencing_enabled is False:
         yield "fencing is off: the guests of a node that is only cut off would run twice"
-    single = (each.loss for each in reports if len(each.loss.nodes) == 1 and each.is_survived)
-    if unconfirmed := [str(x) for x in single if not is_confirmed(cluster, survey.fencing, x)]:
+    unconfirmed = []
+    for loss in (each.loss for each in reports if len(each.loss.nodes) == 1 and each.is_survived):
+        if why := why_unfenced(cluster, survey.fencing, loss):
+            yield why  # The loss is survived only because that node has no VM.
+        elif not is_confirmed(cluster, survey.fencing, loss):
+            unconfirmed.append(str(loss))
+    if unconfirmed:
         yield f"the fencer has not confirmed that it can fence {all_of(unconfirmed)}"
     hosts = {vm.node for vm in cluster.vms}
     if remote := [n.name for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.name in hosts]:

@@ -190,6 +190,12 @@ async def test_only_a_device_that_is_known_to_isolate_the_node_counts(
     assert (why in await complaints(backend, "fencing")) is is_ruled_out, "the doctor agrees"
 
 
+async def test_an_empty_node_that_no_device_can_fence_is_named(backend: SmallCluster) -> None:
+    backend.add_device("ipmi", "fence_ipmilan", pcmk_host_list="alpha")
+    await backend.stand_by("bravo")
+    assert "no fence device can fence bravo" in (await audit(backend)).caveats
+
+
 async def test_fence_device_targets_come_from_the_fencer(backend: SmallCluster) -> None:
     backend.add_device("pdu", "fence_apc")
     listed = ProbeResult(0, "pdu\n1 fence device found\n")
