@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 
 from backends.model.cluster import VM, Cluster
@@ -62,7 +63,8 @@ def find_vm(cluster: Cluster, typed: str) -> VM:
     names = vm_names(cluster)
     for node in cluster.nodes if typed not in (*names, *names.values()) else ():
         if any(each.name == typed for each in node.unmanaged_domains):
-            fix = f"it runs on {node.name} without a resource: `vmferry adopt {typed}` makes one"
+            adopt = shlex.join(("vmferry", "adopt", typed))
+            fix = f"it runs on {node.name} without a resource: `{adopt}` makes one"
             raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
     try:
         name = resolve(typed, names, "VM")

@@ -82,5 +82,5 @@ def advise_lowering_votes(cluster: Cluster) -> tuple[Step, ...]:
 def advise_manual_fencing(name: str) -> tuple[Step, ...]:
     return (
         Step(f"power off {name} and verify that it is off"),
-        Step("only then confirm its fencing", f"vmferry confirm-fencing {name}", "F"),
+        Step("only then confirm its fencing", f"vmferry confirm-fencing {shlex.quote(name)}", "F"),
     )
