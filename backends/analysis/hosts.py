@@ -57,7 +57,23 @@ def needs_libvirt(cluster: Cluster, node: Node) -> bool:
         return True
     if node.standby and node.hypervisor.lacks_virsh:
         return False  # It only votes.
+    if _has_stopped_libvirt(cluster, node):
+        return False
     return not all(_is_kept_off(vm, node) for vm in cluster.vms)
+
+
+def _has_stopped_libvirt(cluster: Cluster, node: Node) -> bool:
+    """Return whether Pacemaker has stopped libvirt on a node, and sends no VM there meanwhile."""
+    daemons = [each for each in cluster.resources if runs_libvirt(each)]
+    if not daemons or any(node.name in dict(each.roles) for each in daemons):
+        return False
+    if node.standby:
+        return True
+    names = {each.id for each in daemons}
+    return all(
+        any(each.node == node.name and each.needs in names for each in vm.obstacles)
+        for vm in cluster.vms
+    )
 
 
 def _is_kept_off(vm: VM, node: Node) -> bool:

@@ -28,6 +28,7 @@ from backends.doctor.checks.storage.disks import known_disks
 from backends.doctor.checks.storage.servers import list_servers
 from backends.doctor.checks.storage.suite import list_drbd_disks, replica_sets
 from backends.doctor.context import CheckContext
+from backends.doctor.dormant import allow_for_stopped_clones
 from backends.doctor.probes import domains
 from backends.doctor.registry import CHECKS
 from backends.doctor.relay import relay_questions
@@ -271,7 +272,8 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     }
     results = [finding for check in checks for finding in _run_check(context, check, late)]
     everywhere = {name for check in checks for name in check.on_every_node}
-    weighed = weigh(context, relevant(context, drop_unneeded_tls(results), everywhere))
+    allowed = list(allow_for_stopped_clones(context, drop_unneeded_tls(results)))
+    weighed = weigh(context, relevant(context, allowed, everywhere))
     linked = list(link_causes(weighed))
     findings = [*_absent(context), *keep_protective_bans(context.cluster, linked)]
     findings.sort(key=lambda each: (each.state.rank, each.cause is not None, each.topic.rank))

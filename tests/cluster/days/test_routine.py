@@ -16,6 +16,8 @@ pytestmark = pytest.mark.variant
 def test_a_node_is_evacuated_updated_and_filled_again(site, operator, aftermath, lab):
     operator.run("evacuate", "charlie", "--yes").expect(DONE)
     site.assert_evacuated("charlie")
+    operator.run("check").expect(OK, WARNING)
+    assert "charlie is in standby" in operator.run("doctor").expect(DONE).said
     lab.stop_pacemaker("charlie")
     lab.stop_libvirtd("charlie")
     lab.start_libvirtd("charlie")

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from backends.analysis.op_history import find_last_node
-from backends.doctor import probes
+from backends.doctor import clones, probes
 from backends.doctor.checks.guest import stored
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage import providers, tpm_lock
@@ -123,7 +123,11 @@ def _judge_file(
     mount = providers.filesystem(context, here)
     if (mount and mount.on_one_node) or not (here.exists or here.error):
         return
-    mounted_later = {node.name for node in context.cluster.nodes if mount and node.standby}
+    mounted_later = {
+        node
+        for node in context.nodes
+        if mount and clones.why_not_provided(context, vm, node, [mount])
+    }
     targets: dict[tuple[Sharing, str], list[str]] = {}
     for node in context.hosts(vm.id):
         if node != home and node in where and node not in mounted_later:

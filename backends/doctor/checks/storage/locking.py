@@ -16,6 +16,7 @@ from functools import partial
 
 from msgspec import Struct, field
 
+from backends.doctor import clones
 from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import restart_of
 from backends.doctor.checks.storage import disks, leases, providers, sanlock, virtlockd
@@ -233,7 +234,9 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
     for node, settings in known.items():
         answered = _places(context, node)
         for path in _directories(settings):
-            if path in answered:
+            if path in answered and _is_unmounted(context, node, path):
+                looked.setdefault(path, {})[node] = path_info.PathInfo(path)  # A mount hides it.
+            elif path in answered:
                 looked.setdefault(path, {})[node] = answered[path]
             else:
                 seen = f"{path} could not be checked"
@@ -277,6 +280,12 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
             elif how in (Sharing.LOCAL, Sharing.DIFFERENT):
                 for node in there:
                     yield _bad_directory(node, f"{path} is {evidence}", path, UNPROTECTED)
+
+
+def _is_unmounted(context: CheckContext, node: str, path: str) -> bool:
+    """Return whether Pacemaker mounts this path, but is not meant to do so on the node now."""
+    mount = providers.filesystem(context, path_info.PathInfo(path))
+    return mount in clones.list_stopped(context).get(node, ())
 
 
 def _bad_directory(node: str, seen: str, path: str, impact: Impact) -> Finding:

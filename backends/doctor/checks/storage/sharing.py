@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.doctor import probes
+from backends.doctor import clones, probes
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.storage import backing, disk_fixes, volumes
 from backends.doctor.checks.storage import paths as places
@@ -418,6 +418,9 @@ def _judge_cache_mode(
     if place is not None and place.mount is not None and place.mount.fstype in CLUSTERED:
         return
     releases = {node: probes.qemu_release(context, node) for node in context.nodes}
+    for node in clones.list_stopped(context):
+        if releases[node] is None:
+            del releases[node]  # libvirt may be one of those clones.
     old = {node: each for node, each in releases.items() if each is None or each < DROPS_CACHE}
     if not old:
         return

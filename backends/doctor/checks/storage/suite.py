@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.doctor import clones
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.storage import (
     backing,
@@ -21,14 +22,14 @@ from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.kind import Judge
 from backends.doctor.checks.storage.kinds import KINDS
+from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import VERSION
 from backends.model.findings import TROUBLE, Code, Doubt, Finding, Probe, Report, State, Topic
-from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNOWN, RUN_UNKNOWN, Now
+from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, RUN_UNKNOWN, Now
 from backends.model.replace import replace
 from backends.model.replicas import DrbdDisks, ReplicaSet
 
-_NOT_PROVIDED = (Code.POOL, Code.SECRETS)
 _PARTS = tuple(kind.opens for kind in KINDS)
 
 
@@ -131,7 +132,20 @@ def survey(context: CheckContext) -> Storage:
         for place in storage.paths_of(vm)
         if any(each.on_one_node for each in providers.layers(context, vm.node or "", place))
     )
-    return replace(storage, following=following)
+    return replace(storage, following=following, places=_hide_covered(context, storage))
+
+
+def _hide_covered(context: CheckContext, storage: Storage) -> dict[str, dict[str, PathInfo]]:
+    """Return the places without the files below a mount point at which Pacemaker has yet to mount
+    something. No guest will see those."""
+    places = {node: dict(known) for node, known in storage.places.items()}
+    for node in places.keys() & clones.list_stopped(context).keys():
+        for vm, _ in context.vms:
+            for own in storage.paths_of(vm):
+                mount = None if own.is_block else providers.filesystem(context, own)
+                if mount and clones.why_not_provided(context, vm, node, [mount]):
+                    places[node][own.path] = PathInfo(own.path)
+    return places
 
 
 def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterator[Finding]:
@@ -162,33 +176,7 @@ def state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 def _judge_state(context: CheckContext) -> Iterator[Finding]:
     storage = survey(context)
     for part in (_judge_disks, *(each.judge for each in _PARTS)):
-        for finding in _judge_part(context, storage, part):
-            yield from _allow_for_standby(context, storage, finding)
-
-
-def _allow_for_standby(
-    context: CheckContext, storage: Storage, finding: Finding
-) -> Iterator[Finding]:
-    """Storage that Pacemaker provides is stopped on a node in standby, and is started before a VM
-    arrives. What it will be like is not known, unless the replicas have parted for good, or
-    libvirt's pool or secret is at fault."""
-    standby = {node.name for node in context.cluster.nodes if node.standby}
-    is_lasting = (finding.loses_data and not finding.passes) or finding.code in _NOT_PROVIDED
-    if finding.state is State.OK or is_lasting or not standby:
-        yield finding
-        return
-    for vm, _ in context.vms:
-        if finding.may_affect(vm.id):
-            own, target = replace(finding, concerns=(vm.id,)), context.targets_asked[vm.id]
-            layers = (
-                providers.layers(context, vm.node or "", each) for each in storage.paths_of(vm)
-            )
-            if target in standby and any(layers):
-                seen = f"Pacemaker has yet to start the storage on {target}"
-                impact = MIGRATION_UNKNOWN if own.live_only else DATA_UNKNOWN
-                own = replace(own, state=State.UNKNOWN, seen=seen, impact=impact)
-                own = replace(own, doubt=Doubt.CANNOT_ASK, fixes=())
-            yield own
+        yield from _judge_part(context, storage, part)
 
 
 CHECK = Check(
