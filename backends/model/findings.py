@@ -221,6 +221,8 @@ class Finding(msgspec.Struct, frozen=True):
     """The code of the finding from which it follows."""
     in_state: bool = False
     """Whether the cluster state shows this too, and is newer."""
+    former_check: str | None = None
+    """Its `check` in an earlier release. The JSON repeats it under that name, for scripts."""
 
     def __post_init__(self) -> None:
         if self.impact is _UNSTATED and self.state in TROUBLE:

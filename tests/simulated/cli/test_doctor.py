@@ -42,6 +42,7 @@ class FindingSchema(Strict):
         "devices",
     ]
     check: str
+    duplicate_of: str | None
     state: Literal["wrong", "unknown", "warning", "ok", "not used"]
     node: str | None
     vm: str | None

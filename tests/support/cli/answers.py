@@ -22,16 +22,21 @@ EPOCH = 1_798_880_400.0
 """2027-01-02 09:00 UTC."""
 
 
-def answer_to(line: str) -> tuple[int, set[str]]:
-    """Return the exit code, and the paths of all keys. Those of an event begin with its name."""
+def run_line(line: str) -> tuple[int, list[dict]]:
+    """Return the exit code, and the JSON documents if the line asks for them."""
     out = io.StringIO()
     with starting_at(EPOCH), patch("asyncio.run", run_virtually), redirect_stdout(out):
         code = run_command_line(line.split(), connect_live)
+    return int(code), list(_documents(out.getvalue())) if "--json" in line else []
+
+
+def answer_to(line: str) -> tuple[int, set[str]]:
+    """Return the exit code, and the paths of all keys. Those of an event begin with its name."""
+    code, documents = run_line(line)
     keys: set[str] = set()
-    if "--json" in line:
-        for document in _documents(out.getvalue()):
-            keys.update(_paths(document, document.get("event", "")))
-    return int(code), keys
+    for document in documents:
+        keys.update(_paths(document, document.get("event", "")))
+    return code, keys
 
 
 def _documents(text: str) -> Iterator[dict]:

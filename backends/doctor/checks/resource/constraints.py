@@ -75,6 +75,7 @@ def _of_preference(vm: VM) -> Iterator[Finding]:
                 vm=vm.id,
                 code=Code.LEFTOVERS,
                 impact=HARMLESS,
+                former_check="leftover constraints",
             )
 
 

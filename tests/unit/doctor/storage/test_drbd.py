@@ -8,7 +8,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.advice import adjust_verdict
-from backends.doctor.checks.storage import drbd, suite
+from backends.doctor.checks.storage import drbd, sharing, suite
 from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.drbd_config import parse_configured
 from backends.doctor.checks.storage.drbd_status import (
@@ -30,7 +30,7 @@ from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from support.operations.acts import confirm, planned_move
-from support.storage.cases import Outputs, answer, bad, context, disk, places
+from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split
 from support.virtual_clock import virtually
 from support.workflow_helpers import confirm_and_run, written
@@ -300,6 +300,23 @@ def test_a_file_system_on_another_volume_keeps_the_guest_from_migrating() -> Non
     (fix,) = finding.fixes
     assert "ext4" in finding.seen
     assert fix.lines[0].endswith("allow-migrate --parameter-value false")
+
+
+@pytest.mark.parametrize(("device", "former"), [("/dev/drbd1", "drbd"), ("/dev/sdb", None)])
+def test_a_disk_on_xfs_on_drbd_keeps_the_name_that_scripts_know(device, former) -> None:
+    path, below = "/srv/web.img", json.dumps({"blockdevices": [{"name": device, "type": "disk"}]})
+    on_alpha = place(path, mount=(device, "xfs", "/srv"), devices=below)
+    outputs = {
+        "alpha": {PLACES: places("alpha", on_alpha)},
+        "bravo": {PLACES: places("bravo", place(path, kind="", mount=None))},
+    }
+    resources = (
+        Resource("fs", "ocf:heartbeat:Filesystem", {"directory": "/srv"}),
+        Resource("web", "ocf:heartbeat:VirtualDomain", {}, {"allow-migrate": "true"}),
+    )
+    case = context(outputs, disk(path), others=resources)
+    (finding,) = bad(sharing.judge(case, suite.survey(case)))
+    assert (finding.check, finding.former_check) == ("disks", former)
 
 
 def test_a_node_that_does_not_say_is_unknown() -> None:
