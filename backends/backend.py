@@ -33,6 +33,7 @@ from backends.model.cluster import (
 )
 from backends.model.commands.constraint_commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
+from backends.model.other_cib import OtherCib
 from backends.model.plan import (
     Action,
     Command,
@@ -85,6 +86,8 @@ class Backend(ABC):
     def __init__(self, *, writer: Writer | None, agents: Agents = KNOWN) -> None:
         self.writer: object | None = writer
         """Its type is hidden, so that only who may import `Writer` can send."""
+        self.other_cib: OtherCib | None = None
+        """What is read instead of the live CIB. The backend has no writer then."""
         self.agents = agents
         self.commands = CommandLog()
         self.drbd_disks: dict[str, DrbdDisks] = {}

@@ -31,7 +31,7 @@ class UserInterface(Protocol):
         make: Make,
         version: Callable[[], CibVersion | None],
         *,
-        read_only: bool,
+        refusal: str | None,
     ) -> None:
         """Show a confirmation; what is confirmed is carried out."""
 
@@ -85,9 +85,9 @@ class ScreenInterface:
         make: Make,
         version: Callable[[], CibVersion | None],
         *,
-        read_only: bool,
+        refusal: str | None,
     ) -> None:
-        dialog = ConfirmDialog(heading, make, version, read_only=read_only)
+        dialog = ConfirmDialog(heading, make, version, refusal=refusal)
         self._screen.app.clear_notifications()  # they could cover what is to be read
         self._open(dialog, _follow)
 

@@ -41,7 +41,12 @@ FETCH_S = 30.0
 _AT_ONCE = 200
 """Files in one request, since the length of a command line is limited."""
 
-_SHOW = ("sh", "-c", 'gzip -dc | CIB_file=/dev/stdin crm_mon -1 --output-as=xml "$@"', "vmferry")
+_SHOW = (
+    "sh",
+    "-c",
+    'unset CIB_shadow; gzip -dc | CIB_file=/dev/stdin crm_mon -1 --output-as=xml "$@"',
+    "vmferry",
+)
 """Runs crm_mon on the CIB from stdin. crm_mon opens stdin again, which works with a pipe but not
 with sshd's socket. No file is left on the node, and the answer contains crm_mon's exit status."""
 _NO_OPERATIONS = "--exclude=operations"

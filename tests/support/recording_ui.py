@@ -74,7 +74,7 @@ class RecordingUI:
         make: Make,
         version: Callable[[], CibVersion | None],
         *,
-        read_only: bool,
+        refusal: str | None,
     ) -> None:
         self.asked.append((heading, make))
 

@@ -24,7 +24,6 @@ from tui.actions.marked import start_and_unmark
 from tui.actions.plan_editor import PlanEditor
 from tui.actions.services import Services
 from tui.dialogs.content import (
-    READ_ONLY,
     Confirmation,
 )
 from tui.dialogs.proposal import proposal_dialog
@@ -202,7 +201,7 @@ class ChangeAction:
 
     def _meant(self, cluster: Cluster, chosen: Selection) -> Change | str:
         if self._runner.read_only:
-            return READ_ONLY
+            return self._runner.why_read_only
         return _meant(cluster, chosen, self._spec, self._kinds)
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:

@@ -17,7 +17,6 @@ from backends.operations.undo import (
 )
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import (
-    READ_ONLY,
     Confirmation,
     Line,
     plain,
@@ -50,7 +49,7 @@ class UndoAction:
         return not self._runner.read_only
 
     def objection(self, chosen: Selection) -> str | None:
-        return READ_ONLY if self._runner.read_only else self._queue.objection()
+        return self._runner.why_read_only if self._runner.read_only else self._queue.objection()
 
     def begin(self, chosen: Selection) -> None:
         if reason := self.objection(chosen):

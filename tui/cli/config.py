@@ -53,6 +53,7 @@ from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy, parse_pause_ms
+from backends.model.other_cib import OtherCib
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agent
 
@@ -136,6 +137,8 @@ class Target(msgspec.Struct, frozen=True):
     name: str | None = None
     """The cluster's name in the configuration file."""
     read_only: bool = False
+    other_cib: OtherCib | None = None
+    """What this machine's tools read instead of the live CIB. Nothing may be changed then."""
     user: str | None = None
     sudo: bool = False
     identity: Path | None = None

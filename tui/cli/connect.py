@@ -25,6 +25,7 @@ def connect_live(target: Target) -> Backend:
         target.hosts,
         _login(target),
         read_only=target.read_only,
+        other_cib=target.other_cib,
         is_brief=target.is_brief,
         agents=Agents(target.agents),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -13,9 +14,11 @@ from msgspec import Struct, field
 from backends.aio.limits import Pace
 from backends.model.errors import BadConfiguration
 from backends.model.keys import use_keys
+from backends.model.other_cib import find_other_cib
 from backends.model.replace import replace
 from tui.cli.config import Options, Target, resolve
 from tui.cli.logfile import log_to
+from tui.cli.output import Tone, say
 
 if TYPE_CHECKING:
     from backends.backend import Backend
@@ -46,8 +49,23 @@ class Session(Struct, frozen=True):
         Pace.setting = target.timeout_factor
         with suppress(BadConfiguration):  # the board reports it; a command only mentions keys
             use_keys(target.keys)
-        # Nobody is paged for a simulated cluster.
-        return replace(target, name="demo", hooks=()) if self.is_demo else target
+        if self.is_demo:
+            return replace(target, name="demo", hooks=())  # Nobody is paged for a simulation.
+        return _apply_environment(target)
+
+
+def _apply_environment(target: Target) -> Target:
+    """Note in the target if Pacemaker's tools would not read the live CIB, and warn of that."""
+    other = find_other_cib(os.environ, uses_sudo=target.sudo)
+    if other is None:
+        return target
+    if target.hosts:
+        text = f"{other.variable} has no effect over SSH, so this is the live cluster"
+        say(f"warning: {text}", Tone.WARNING, err=True)
+        return target
+    say(f"warning: {other.text}", Tone.WARNING, err=True)
+    hooks = () if other.is_copy else target.hooks  # Nobody is paged for a rehearsal.
+    return replace(target, other_cib=other, hooks=hooks)
 
 
 def given_options(parameters: Mapping[str, Any]) -> Options:

@@ -24,7 +24,6 @@ from textual.worker import Worker
 from backends.model.cluster import CibVersion
 from backends.model.errors import VmferryError
 from tui.dialogs.content import (
-    READ_ONLY,
     Answer,
     Confirmation,
     Figure,
@@ -53,7 +52,6 @@ _MOST_CHANGES = 3
 _SPARE_CELLS = 6
 _CHECKBOXES_IN_SIGHT = 8
 _EDIT_KEYS = "xtf"
-_READ_ONLY = f"read-only: {READ_ONLY}. To carry this out, start vmferry without --read-only."
 
 
 class _ConfirmButton(Button):
@@ -140,13 +138,15 @@ class ConfirmDialog(Modal[Then]):
         make: Make,
         version: Callable[[], CibVersion | None],
         *,
-        read_only: bool,
+        refusal: str | None = None,
     ) -> None:
         super().__init__()
         self._heading = heading
         self._propose = make
         self._version = version
-        self._read_only = read_only
+        self._refusal = refusal
+        """Why nothing can be confirmed."""
+        self._read_only = refusal is not None
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
         """The answer that was confirmed, while its plan is checked against a changed cluster."""
@@ -155,7 +155,7 @@ class ConfirmDialog(Modal[Then]):
         self._variant = 0
         self._requests = 0
         """How often the operator has asked for another plan."""
-        self._shows_details = read_only
+        self._shows_details = self._read_only
         self._is_outdated = False
         """Whether another variant was chosen, and is not shown yet."""
         self._answered: tuple[Line, ...] = ()
@@ -238,8 +238,8 @@ class ConfirmDialog(Modal[Then]):
         if pending is not None:
             lines[:0] = _what_changed(before, event.proposal)
         has_answer = event.proposal.enter is not None or event.proposal.typed is not None
-        if self._read_only and has_answer:
-            lines[:0] = [plain(_READ_ONLY, Tone.WARN), plain("")]
+        if self._refusal is not None and has_answer:
+            lines[:0] = [plain(self._refusal, Tone.WARN), plain("")]
         await self._fill(lines)
         await self._offer(event.proposal)
         self._is_outdated = event.request != self._requests

@@ -173,8 +173,6 @@ class Confirmation:
 Make = Callable[[int], Awaitable[Confirmation]]
 """Makes the proposal in the given variant; variant 0 is shown first."""
 
-READ_ONLY = "vmferry was started with --read-only"
-
 
 def plain(text: str, tone: Tone = Tone.TEXT) -> Line:
     return Line(styled(text, tone))

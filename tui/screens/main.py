@@ -155,7 +155,9 @@ class MainScreen(StackedScreen[None]):
         yield TooSmall()
 
     def on_mount(self) -> None:
-        self.query_one(StatusLine).read_only = self.controller.runner.read_only
+        status_line, runner = self.query_one(StatusLine), self.controller.runner
+        status_line.read_only = runner.read_only
+        status_line.other_cib = runner.backend.other_cib
         # After the next paint, so that the cursor moves first.
         self.bindings_updated_signal.subscribe(
             self, lambda _: self.call_after_refresh(self._draw_keys)

@@ -37,7 +37,7 @@ from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.progress import Progress, RunWorkflow, Stage
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.workflows.move.following import RECALLED_WITHIN_S
-from tui.dialogs.content import READ_ONLY, Confirmation, Make, Then, point, refused
+from tui.dialogs.content import Confirmation, Make, Then, point, refused
 from tui.dialogs.notice import error_content
 from tui.session.events import SessionEvents
 from tui.ui import UserInterface
@@ -131,6 +131,19 @@ class ActionRunner:
         return self.backend.writer is None
 
     @property
+    def why_read_only(self) -> str:
+        other = self.backend.other_cib
+        return other.text if other else "vmferry was started with --read-only"
+
+    def _explain_read_only(self) -> str | None:
+        """Say why no plan can be confirmed, and what to do about it. `None` if plans can be."""
+        if not self.read_only:
+            return None
+        other = self.backend.other_cib
+        fix = other.fix if other else "start vmferry without --read-only"
+        return f"read-only: {self.why_read_only}. To carry this out, {fix}."
+
+    @property
     def context(self) -> Context:
         """The context to plan with, including the session's latest findings."""
         return Context(self.backend, self.journal, *self.last_findings(), self.policy)
@@ -189,7 +202,7 @@ class ActionRunner:
             except Refused as error:
                 return refused(error.text, *([point(error.fix)] if error.fix else ()))
 
-        self.ui.confirm(heading, make_or_refuse, version, read_only=self.read_only)
+        self.ui.confirm(heading, make_or_refuse, version, refusal=self._explain_read_only())
 
     # Carrying out
 
@@ -425,7 +438,7 @@ class ActionRunner:
         if self.backend.writer is None:
             for entry in entries:
                 entry.release()
-            text = f"{found}. Nothing is done about it: {READ_ONLY}."
+            text = f"{found}. Nothing is done about it: {self.why_read_only}."
         else:
             text = f"{found}. vmferry finishes this now."
             self._finish(entries)

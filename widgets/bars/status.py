@@ -27,6 +27,7 @@ from backends.audit.text import summary, why_no_failover
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, Phase, StaleSource, VMState
 from backends.model.keys import own_key
+from backends.model.other_cib import OtherCib
 from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
 from widgets.bars.clock import CLOCK_CELLS
@@ -46,7 +47,8 @@ _DATES_EVERY_S = 60.0
 
 class StatusLine(Widget):
     """One line, and one more for the way out of an outage, for each source that does not answer,
-    and while the display is paused. The first one leaves room for a `Clock`."""
+    for a CIB that is not the live one, and while the display is paused. The first one leaves room
+    for a `Clock`."""
 
     DEFAULT_CSS = """
     StatusLine {
@@ -61,6 +63,7 @@ class StatusLine(Widget):
     cluster: reactive[Cluster | None] = reactive(None)
     paused_since: reactive[float | None] = reactive(None, layout=True)
     read_only: reactive[bool] = reactive(False)
+    other_cib: reactive[OtherCib | None] = reactive(None, layout=True)
     is_one_of_several: reactive[bool] = reactive(False)
     """If so, it goes by its configured name: many clusters call themselves `hacluster`."""
     mouse_released: reactive[bool] = reactive(False)
@@ -245,6 +248,8 @@ class StatusLine(Widget):
             yield Content.styled("read-only", "$accent")
 
     def _more_lines(self) -> Iterator[Content]:
+        if self.other_cib is not None:
+            yield Content.styled(f"⚠ {self.other_cib.text}.", "bold $warning")
         if self.paused_since is not None:
             since = moment_text(self.paused_since, self._clock())
             text = f"‖ The display has been paused since {since}. Press {own_key('p')} to resume."

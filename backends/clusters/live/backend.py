@@ -26,6 +26,7 @@ from backends.clusters.ssh import Host, HostPool, Login
 from backends.model.access import Access
 from backends.model.cluster import LOST, Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import ClusterStopped, Refused, Unreachable, VmferryError, is_denial
+from backends.model.other_cib import OtherCib
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -70,13 +71,15 @@ class LiveBackend(Backend):
         login: Login,
         *,
         read_only: bool = False,
+        other_cib: OtherCib | None = None,
         is_brief: bool = False,
         agents: Agents = KNOWN,
     ) -> None:
         super().__init__(writer=None, agents=agents)
         self._hosts = tuple(hosts)
         self._login = login
-        self._read_only = read_only
+        self.other_cib = other_cib
+        self._read_only = read_only or other_cib is not None
         self._is_brief = is_brief
         self._connect()
         self._following: dict[str, asyncio.Task[None]] = {}

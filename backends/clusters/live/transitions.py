@@ -42,6 +42,7 @@ MANY_MIGRATIONS = 5
 _CARRY_OUT = (
     TEMPORARY_DIRECTORY
     + r"""
+unset CIB_shadow
 CIB_shadow_dir=$dir crm_simulate -p -S -O "$dir/after" >/dev/null
 cat "$dir/after"
 """

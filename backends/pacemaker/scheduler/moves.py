@@ -32,7 +32,9 @@ MOVE_ID = "vmferry-move-"
 """The ids of the constraints do not contain the VM's name. crm_simulate may write such names back
 in a different form, and then the line could not be found again."""
 
+# With CIB_shadow set, crm_simulate would read that shadow instead of its input.
 _FUNCTIONS = r"""
+unset CIB_shadow
 CIB_shadow_dir=${TMPDIR:-/tmp}; export CIB_shadow_dir
 ended() { printf '\n#vmferry %s\n' $?; }
 simulate() { crm_simulate -p "$@" --output-as=xml; ended; }

@@ -121,7 +121,7 @@ async def test_a_switch_is_turned_by_its_key_or_a_click_also_while_a_word_is_typ
         return Confirmation((plain("a plan"),), typed=answer, words=("at",), switches=(switch,))
 
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
-        dialog = ConfirmDialog("Reboot", make, lambda: None, read_only=False)
+        dialog = ConfirmDialog("Reboot", make, lambda: None)
         await operator.app.push_screen(dialog)
         await operator.until_sees("[ ] ^t pause")
         await operator.press("a", "t")

@@ -123,7 +123,7 @@ async def test_a_click_from_before_the_plan_does_not_confirm_it(backend, journal
 
 async def test_enter_while_the_plan_is_being_laid_out_does_not_confirm_it(backend, journal):
     async with at_the_app(backend, journal) as operator:
-        dialog = ConfirmDialog("plan", propose_nothing, lambda: None, read_only=False)
+        dialog = ConfirmDialog("plan", propose_nothing, lambda: None)
         operator.app.push_screen(dialog)
         while dialog._proposal is None:
             await pass_turns(1)

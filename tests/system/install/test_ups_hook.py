@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from backends.model.other_cib import VARIABLES
 from support.guides import find_block, read_guide
 from support.paths import ROOT
 
@@ -43,11 +44,11 @@ def hook(tmp_path):
     path.write_text(script)
     path.chmod(0o755)
 
-    def run(words, failing="nothing", code=4):
+    def run(words, failing="nothing", code=4, **variables):
         environment = {"PATH": str(tmp_path / "bin"), "FAILING": failing, "CODE": str(code)}
         return subprocess.run(
             [path, *words.split()],
-            env=environment,
+            env=environment | variables,
             start_new_session=True,
             capture_output=True,
             text=True,
@@ -62,6 +63,13 @@ def test_shutdown_ends_the_start_first_and_always_powers_off(hook, failing):
     assert first == "systemctl stop vmferry-start.service"
     assert second.startswith("vmferry shutdown-cluster") and second.endswith("--within 5m --yes")
     assert last == "systemctl poweroff"
+
+
+@pytest.mark.parametrize("variable", VARIABLES)
+@pytest.mark.parametrize("words", ["begin", "shutdown 5m", "start 5m"])
+def test_nothing_runs_while_another_cib_is_selected(hook, words, variable):
+    ended = hook(words, **{variable: "1"})
+    assert (ended.returncode, ended.stdout) == (4, "")
 
 
 @pytest.mark.usefixtures("hook")

@@ -67,6 +67,17 @@ def at_home_only(name: str, schema: str = "pacemaker-3.8") -> bytes:
     return at_home(name, constraints=home, rsc_defaults="", schema=schema)
 
 
+@pytest.mark.lab
+@pytest.mark.usefixtures("tools")
+def test_a_shadow_cib_does_not_replace_the_question(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "shadow.try").write_bytes(at_home("web1"))
+    monkeypatch.setenv("CIB_shadow", "try")
+    answer = ask(at_home("web1"), ["web1"], ["bravo"], tmp_path)["bravo"]
+    assert seen(answer.moved) == [(MIGRATE, "web1", "alpha", "bravo")]
+
+
 def assert_there_and_back(name: str, text: bytes) -> None:
     prediction = ask(text, [name], ["bravo"])["bravo"]
     assert seen(prediction.moved) == [(MIGRATE, name, "alpha", "bravo")]

@@ -71,6 +71,8 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
     try:
         target = replace(session.prepare(), read_only=True, may_ask=False, is_brief=True)
         name = target.title
+        if target.other_cib is not None and target.other_cib.is_copy:
+            return _unknown(name, f"{target.other_cib.text} — {target.other_cib.fix}")
         gaps = [error.text for error in hook_errors(target.hooks)]
         backend = session.connect(target)
         backend.accepts_shutdown = True

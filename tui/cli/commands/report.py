@@ -109,6 +109,7 @@ async def _gather(backend: Backend, began: float) -> str:
             missing=missing,
             health=judge_health(cluster, known),
             errors=known.errors,
+            other_cib=backend.other_cib,
         )
         return masker(await backend.configuration())(in_markdown(material))
 

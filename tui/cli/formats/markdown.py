@@ -16,6 +16,7 @@ from backends.history.why.text import fixes, remainder_text, saving_text
 from backends.model.cluster import VM, Cluster
 from backends.model.explanation import Explanation
 from backends.model.findings import Report
+from backends.model.other_cib import OtherCib
 from backends.model.timeline import Entry
 from tui.cli.output import literal
 
@@ -46,6 +47,7 @@ class Material(Struct, frozen=True):
     missing: Sequence[str] = ()
     health: Health = Health()
     errors: Errors = {}
+    other_cib: OtherCib | None = None
 
 
 def report(material: Material) -> str:
@@ -92,6 +94,8 @@ def moment(at: float) -> str:
 
 def _present(material: Material) -> Iterator[str]:
     health, now = material.health, material.cluster.taken_at
+    if material.other_cib is not None:
+        yield from ("", f"**warning** {plain(material.other_cib.text)}")
     if health.urgent:
         yield ""
     for cause in health.urgent:

@@ -134,6 +134,11 @@ def invoke(
     `within_s`: the time that is left for a command with a deadline, which needs no Pacemaker.
     """
     target = session.prepare()
+    if target.other_cib is not None and not given.dry_run:
+        raise Refused(
+            f"while {target.other_cib.variable} is set, {command} could still act on real nodes",
+            fix=f"rehearse with --dry-run, or {target.other_cib.fix}",
+        )
     if target.read_only and not given.dry_run:
         raise Refused(
             f"read-only: {command} would change the cluster",
