@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import chain, starmap
 
+from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.moves.verdict import make_plan
 from backends.backend import Backend
 from backends.model.commands.constraint_commands import moves
@@ -31,7 +32,10 @@ async def warn_of_failures(
         """Simulate the ways in which one move can fail, and warn of other guests that stop."""
         move = moves(dict.fromkeys(verdict.vms, verdict.node))
         guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
-        first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)
+        # The move deletes these histories first. With them, an arrival could pass for a failure.
+        stays = earlier_stays(backend.cluster, verdict.actions)
+        outdated = dict.fromkeys((*stays, *safeguards.list_probes(verdict.actions)))
+        first = (*starmap(clear_node_history, outdated), *guards)
         return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
 
     async def ask_group(alike: Sequence[Verdict]) -> tuple[str, ...]:

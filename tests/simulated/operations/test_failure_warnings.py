@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.model.commands import constraint_commands
+from backends.model.effects import probed_by
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.planning.failure_warnings import warn_of_failures
@@ -39,3 +41,20 @@ async def test_a_vm_stands_for_another_only_if_nothing_sets_them_apart(differenc
         warnings = await warn_of_failures(backend, Safeguards((web1, ldap, monitoring)), verdicts)
     assert set(asked) == (set(SOURCES) if difference else {"web1", "monitoring"})
     assert warnings == (tuple(SOURCES) if difference == "harm" else ())
+
+
+async def test_failures_are_simulated_without_the_history_that_the_move_deletes():
+    """With an earlier stay on its target, Pacemaker would take a VM's arrival for a failure."""
+    deleted = []
+
+    class Recording(SimulatedBackend):
+        async def stopped_by_failures(self, plan, first=()):
+            deleted.extend(probed_by(first))
+            return ()
+
+    async with Recording(3, 18, speed=0, scenario="calm") as backend:
+        backend.world.execute(constraint_commands.move("web1", "bravo").argv)
+        await backend.advance(600)
+        plan = await backend.plan(["web1"], "alpha")
+        await warn_of_failures(backend, Safeguards(), [plan.verdict])
+    assert deleted == [("web1", "alpha")]
