@@ -16,6 +16,7 @@ from backends.analysis.states import (
     node_state_text,
     presence,
     state_text,
+    unmanaged_text,
     why_no_vm_starts,
 )
 from backends.model.cluster import (
@@ -141,7 +142,7 @@ def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
     elif vm.maintenance:
         yield "it is in maintenance mode: Pacemaker leaves it alone"
     if not vm.managed and not vm.maintenance:
-        yield "it is unmanaged: Pacemaker leaves it where it is"
+        yield f"it is {unmanaged_text(cluster, vm)}: Pacemaker leaves it where it is"
     marks = (mark for mark in cluster.shutdown.resources if mark.resource == vm.id)
     if any(mark.has_set(vm.own_target_role) for mark in marks):
         yield "the shutdown of the cluster has set its target role to Stopped"

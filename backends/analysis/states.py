@@ -134,6 +134,13 @@ def standing_text(vm: VM) -> str:
     return f"{vm.id} {state_text(vm)}{f' on {where}' if where else ''}"
 
 
+def unmanaged_text(cluster: Cluster, vm: VM) -> str:
+    """What follows `it is` for a VM that Pacemaker reports as unmanaged. It does so for every VM on
+    a node in maintenance mode."""
+    node = cluster.node(vm.node)
+    return "on a node in maintenance mode" if node and node.maintenance else "unmanaged"
+
+
 def immovable_text(vm: VM) -> str | None:
     """What follows `it is` if Pacemaker neither moves nor stops the VM; `None` if it does. A VM
     that is blocked or in maintenance mode also counts as unmanaged, so that comes last."""

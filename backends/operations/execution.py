@@ -89,12 +89,14 @@ def _require_goal(proposal: AnyProposal, result: Progress | None) -> None:
 
 
 def _update_result(result: Progress, cluster: Cluster) -> Progress:
-    """Return the success message, preceded by its VM's present state if the VM has moved or stopped
+    """Return the success message, with its VM's present state if the VM has moved or stopped
     since."""
     places = {result.vm: result.node} if result.node else {}
     news = describe_news(places, cluster)
     if not news:
         return result
+    if result.holds_anywhere:
+        return replace(result, text=f"{result.text}; {news[0]}")
     return replace(result, text=f"{news[0]}; {_describe_past(result)}")
 
 

@@ -55,6 +55,8 @@ class Progress(Struct, frozen=True):
     """What the migration of the VM took, once it has arrived."""
     node: str | None = None
     """Where a result says that the VM is."""
+    holds_anywhere: bool = False
+    """Whether a result stays true wherever the VM goes afterwards."""
     is_note: bool = False
     """Whether it tells of something beside the plan, and has to stay in sight."""
     is_output: bool = False

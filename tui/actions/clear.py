@@ -1,4 +1,4 @@
-"""Removes leftover constraints of a VM, after showing what would move without them."""
+"""Removes the bans and the preference of a VM, after showing what would move without them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from widgets.base.selection import Selection
 CLEAR = ActionSpec(
     "clear",
     "Clear constraints",
-    "Remove the constraints left by moves (shows a preview first)",
+    "Remove its bans and its preference (shows a preview first)",
     Scope.VM,
     key="c",
     takes_marks=True,
@@ -70,4 +70,4 @@ class ClearAction:
                 return editor.dialog(await propose_clears(editor.context, vms), start)
             return proposal_dialog(await propose_clear(self._runner.context, vms[0]), start)
 
-        self._runner.propose(f"Remove the leftover constraints of {name_or_count(vms)}", make)
+        self._runner.propose(f"Remove the constraints of {name_or_count(vms)}", make)

@@ -41,7 +41,7 @@ SECTIONS = {
         "restart": "Reboot a VM: shut it down and start it again.",
         "ban": "Ban a VM from a node, or lift the ban.",
         "prefer": "Make a VM prefer a node, or lift the preference.",
-        "clear": "Remove constraints left behind by moves.",
+        "clear": "Remove a VM's bans and its preference.",
         "cleanup": "Clean up the failures of a VM or another resource.",
         "refresh": "Have Pacemaker check again where a VM runs.",
         "manage": "Let Pacemaker manage a VM again.",

@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import shlex
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from math import inf
 from typing import NamedTuple
 
-from backends.analysis.constraints import SEAPATH, left_over, still_moved, without_preference
+from backends.analysis.constraints import (
+    SEAPATH,
+    is_in_force,
+    left_over,
+    still_moved,
+    without_preference,
+)
 from backends.analysis.health.advice import advise_on_finding
 from backends.analysis.health.causes import (
     QUORUM,
@@ -32,6 +38,7 @@ from backends.analysis.health.holdups import (
     list_lost_members,
 )
 from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
+from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.power import is_expected, judge_power
 from backends.analysis.health.problems import (
@@ -53,11 +60,12 @@ from backends.analysis.op_history import failed_migration, places
 from backends.analysis.pauses import advise_on_pause
 from backends.analysis.power.state import observe_power
 from backends.analysis.quorum import meaning_of_no_quorum
-from backends.analysis.states import Presence, is_down, presence, state_text
+from backends.analysis.states import Presence, is_down, presence, state_text, unmanaged_text
 from backends.model.cluster import (
     LOST,
     VM,
     Cluster,
+    Constraint,
     ConstraintKind,
     Failure,
     HypervisorState,
@@ -87,6 +95,8 @@ class _Judged(NamedTuple):
     """What is wrong with its node; empty if nothing is."""
     outage: Problem | None
     """What has become of its guest, if that is down or misplaced."""
+    unmanaged: str | None
+    """Why Pacemaker leaves it alone, if it does."""
 
 
 def judge_health(cluster: Cluster, known: HealthInputs) -> Health:
@@ -139,7 +149,8 @@ class HealthAssessor:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
             own, last = failures.pop(vm.id, ()), before.get(vm.id)
             texts = tuple(failure_text(each, known.errors) for each in own) if own else ()
-            facts = (vm, mobility, texts, fault, _outage(cluster, vm, own, known))
+            unmanaged = None if vm.managed else unmanaged_text(cluster, vm)
+            facts = (vm, mobility, texts, fault, _outage(cluster, vm, own, known), unmanaged)
             if last is None or last[0].vm is not vm or last[0] != facts:
                 now = _Judged(*facts)
                 last = now, (*_of_vm(now), *_of_mobility(now))
@@ -442,8 +453,8 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     if not vm.found_on and len(places(vm)) > 1 and vm.state in (VMState.RUNNING, VMState.FAILED):
         text = f"Pacemaker reports {vm.id} as active on {' and '.join(vm.nodes)}"
         yield Problem(Grade.ERROR, ProblemKind.STATE, text, vm.id, fault=own)
-    if not vm.managed:
-        yield Problem(Grade.NOTE, ProblemKind.STATE, f"{vm.id} is unmanaged", vm.id)
+    if known.unmanaged:
+        yield Problem(Grade.NOTE, ProblemKind.STATE, f"{vm.id} is {known.unmanaged}", vm.id)
     elif vm.maintenance:
         yield Problem(Grade.NOTE, ProblemKind.STATE, f"{vm.id} is in maintenance mode", vm.id)
     for constraint in left_over(vm):
@@ -482,7 +493,8 @@ def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
     for vm in vms:
         if not vm.constraints or vm.agent == SEAPATH:
             continue
-        bans = {c.node for c in vm.constraints if c.kind is ConstraintKind.BAN and not c.node_left}
+        in_force = [c for c in vm.constraints if is_in_force(cluster, c)]
+        bans = {c.node: c for c in in_force if c.kind is ConstraintKind.BAN and c.node in hosts}
         left = [name for name in hosts if name not in bans]
         if len(left) > 1 or len(left) == len(hosts):
             continue
@@ -491,15 +503,14 @@ def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
         text = f"{vm.id} {where}: it is banned from {kept}"
         grade = Grade.WARNING if left else Grade.ERROR
         fault = f"VM {vm.id}" if is_down(vm) else ""
-        steps = _steps_for_bans(vm)
+        steps = _steps_for_bans(cluster, vm, [*bans.values()])
         yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id, fault=fault, steps=steps)
 
 
-def _steps_for_bans(vm: VM) -> tuple[Step, ...]:
+def _steps_for_bans(cluster: Cluster, vm: VM, bans: Sequence[Constraint]) -> tuple[Step, ...]:
     if vm.state not in (VMState.RUNNING, VMState.STOPPED):
         return ()  # During a migration or after its failure, that could restart the guest.
-    clear = shlex.join(("vmferry", "clear", vm.id))
-    return (Step("remove its bans, unless they are on purpose", clear, "c"),)
+    return advise_on_bans(cluster, vm, bans, may_be_intended=True)
 
 
 _MOBILITY_PROBLEMS = {

@@ -6,12 +6,14 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
 from backends.analysis.states import SILENT, node_state_text
 from backends.model.cluster import (
     VM,
     Cluster,
+    Constraint,
     ConstraintKind,
     Failure,
     Fencing,
@@ -131,12 +133,16 @@ def _why_no_host(cluster: Cluster, vm: VM, hosts: Sequence[Node], errors: Errors
     if unclean and allowed:
         return why_lost(cluster, unclean[0])  # It has a place, so it only waits for the fencing.
     if barriers or not usable:
-        return _explain_barriers(vm, hosts, usable, barriers)
+        return _explain_barriers(cluster, vm, hosts, usable, barriers)
     return None
 
 
 def _explain_barriers(
-    vm: VM, hosts: Sequence[Node], usable: set[str], barriers: Sequence[tuple[str, str]]
+    cluster: Cluster,
+    vm: VM,
+    hosts: Sequence[Node],
+    usable: set[str],
+    barriers: Sequence[tuple[str, str]],
 ) -> Cause:
     """Say what keeps the VM from the usable nodes, why the others take no VM, and what helps."""
     closed = [node for node in hosts if not node.can_host]
@@ -145,10 +151,10 @@ def _explain_barriers(
     reason = "; ".join(reasons)
 
     fault = reason
-    steps = []
-    if _list_banned_nodes(vm, usable):
+    steps: list[Step] = []
+    if bans := _list_bans(vm, usable):
         fault = f"VM {vm.id}"  # No other VM is down because of these bans.
-        steps.append(Step("remove its bans", f"vmferry clear {vm.id}", "c"))
+        steps += advise_on_bans(cluster, vm, bans)
     for node in closed:
         if node.standby and node.state not in SILENT:
             steps.append(Step(f"end the standby of {node.name}", f"vmferry unstandby {node.name}"))
@@ -213,15 +219,15 @@ def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:
         yield from _walk_up_resource(cluster, resource.parent)
 
 
-def _list_banned_nodes(vm: VM, nodes: set[str]) -> list[str]:
-    """List those of the nodes from which the VM or its group is banned."""
-    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
-    return sorted(nodes & {ban.node for ban in bans if ban.node})
+def _list_bans(vm: VM, nodes: set[str]) -> list[Constraint]:
+    """List the bans of the VM and its group from these nodes."""
+    constraints = (*vm.constraints, *vm.group_constraints)
+    return [c for c in constraints if c.kind is ConstraintKind.BAN and c.node in nodes]
 
 
 def _find_barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
     """Yield what keeps it from these nodes: pairs of a node and a reason."""
-    banned = _list_banned_nodes(vm, nodes)
+    banned = sorted({ban.node for ban in _list_bans(vm, nodes) if ban.node})
     yield from ((node, f"it is banned from {all_of(banned)}") for node in banned)
     yield from ((each.node, each.reason) for each in vm.obstacles if each.node in nodes)
 

@@ -18,6 +18,7 @@ from backends.analysis.constraints import (
 )
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.moves.placement import Demand, place
+from backends.analysis.states import unmanaged_text
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.plan import Action
 
@@ -61,7 +62,7 @@ def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
     if vm.maintenance:
         return Stay(home, "it is in maintenance mode", is_fault=True)
     if not vm.managed:
-        return Stay(home, "it is unmanaged", is_fault=True)
+        return Stay(home, f"it is {unmanaged_text(cluster, vm)}", is_fault=True)
     return None
 
 

@@ -15,7 +15,7 @@ from backends.analysis.moves.risks import automatic_protection, risks, unknown_l
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import why_no_move
-from backends.analysis.states import node_state_text, state_text, why_no_vm_starts
+from backends.analysis.states import node_state_text, state_text, unmanaged_text, why_no_vm_starts
 from backends.analysis.stops import (
     shutdown_warnings,
     stopped_guests,
@@ -99,7 +99,7 @@ def _find_objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
     elif vm.maintenance:
         yield f"{vm.id} is in maintenance mode"
     elif not vm.managed:
-        yield f"{vm.id} is unmanaged: Pacemaker would not move it"
+        yield f"{vm.id} is {unmanaged_text(cluster, vm)}: Pacemaker would not move it"
     elif (source := cluster.node(vm.node)) is not None and source.state in (
         NodeState.MAINTENANCE,
         NodeState.UNCLEAN,

@@ -326,10 +326,13 @@ def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remar
     """Return a remark for each of the scheduler's actions, those that stop a guest first."""
     if not actions:
         return (Remark("nothing stops, and nothing moves", Level.GOOD),)
-    remarks = (
-        replace(_describe_action(cluster, each), vm=None if each.is_blocked else each.resource)
-        for each in actions
-    )
+    remarks = []
+    started = {a.resource for a in actions if a.kind is ActionKind.START and not a.is_blocked}
+    for each in actions:
+        if each.is_blocked and each.kind is ActionKind.START and each.resource in started:
+            continue  # It only waits for a later step, as a dependent does during a restart.
+        vm = None if each.is_blocked else each.resource
+        remarks.append(replace(_describe_action(cluster, each), vm=vm))
     return tuple(sorted(remarks, key=lambda remark: remark.level is not Level.HARM))
 
 

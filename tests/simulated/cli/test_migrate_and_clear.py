@@ -287,7 +287,7 @@ def test_ctrl_c_in_the_middle_lets_go_and_says_what_is_left(home: Path) -> None:
         terminal.type("\x03")
         assert terminal.end() == 130
     assert "Pacemaker continues to move web1 to bravo" in terminal.written
-    assert "`vmferry clear web1`" in terminal.written
+    assert "repeat this command" in terminal.written
     assert "Traceback" not in terminal.written
     acts = "".join(map(Path.read_text, (home / ".local/state/vmferry/acts").glob("*.jsonl")))
     assert "--move" in acts

@@ -68,7 +68,7 @@ async def test_clear_without_leftovers_removes_nothing(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     error = await failure_of(carry_out(clear, backend, VM, journal))
-    assert isinstance(error, Refused) and "no leftover constraints" in str(error)
+    assert isinstance(error, Refused) and "no ban or preference" in str(error)
     assert isinstance(await failure_of(carry_out(clear, backend, "no-such-vm", journal)), Unknown)
     assert (written(backend), unfinished(journal)) == ([], [])
 
@@ -140,7 +140,7 @@ async def test_a_vm_whose_migration_failed_is_not_sent_back_by_another(
     away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
     assert home is not None
     backend.world.guest(VM).preferences[home] = 500
-    plan = await planned_move(backend, VM, away, journal, UNPROTECTED)
+    plan = await planned_move(backend, VM, away, journal, UNPROTECTED, may_return=True)
     backend.world.fail_next_migration(VM)
     with pytest.raises(WorkflowFailed, match=f"on {away} after the move"):
         await confirm_and_run(plan)

@@ -14,9 +14,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import Phase, VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.plan import Command, VerdictKind
-from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage
-from backends.operations.workflows.move.proposal import MoveOptions, propose_move
 from support.operations.acts import UNPROTECTED, clear, confirm, move, next_start, planned_move
 from support.operations.scene import HookedWriter, calm, configured
 from support.waiting import until
@@ -292,8 +290,7 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     backend.world.guest(COLD).preferences[home] = 500
     backend.world.state.configured()
     await backend.refresh()
-    options = MoveOptions(may_return=True)
-    plan = await propose_move(Context(backend, journal), [COLD], target, options)
+    plan = await planned_move(backend, COLD, target, journal, may_return=True)
     assert plan.migrations.verdicts[0].returns_to == home
     await cut_short(at(Stage.FOLLOWING), confirm, plan)
     said = "; ".join(await next_start(backend, journal))

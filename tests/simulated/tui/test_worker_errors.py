@@ -24,7 +24,7 @@ async def test_an_act_that_ends_in_a_bug_is_not_under_way_any_more(journal: Jour
         await backend.refresh()
         operator.board.select("web1")
         await operator.press("c")
-        await operator.until_sees("Remove the leftover constraints of web1")
+        await operator.until_sees("Remove the constraints of web1")
         await operator.press("enter")
         await operator.until_sees("a bug in vmferry has interrupted this")
         assert any("at its next start" in each.message for each in operator.app._notifications)

@@ -1,4 +1,4 @@
-"""`vmferry clear`: remove the constraints that a move left on a VM."""
+"""`vmferry clear`: remove a VM's bans and preference, or what an abandoned operation has left."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from backends.model.lists import VMList
 from backends.model.text import some_of
 from backends.operations.workflows.move.clear import (
     Leftovers,
+    describe_kept,
     find_abandoned,
+    list_unfinished,
     propose_clear,
     propose_clears,
     require_no_record,
@@ -24,7 +26,7 @@ from tui.cli.options import Command
 from tui.cli.runner.lists import VMS, invoke_with_list
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import Invocation
-from tui.cli.runner.subject import vm_subject, vms_subject
+from tui.cli.runner.subject import Subject, vm_subject, vms_subject
 from tui.cli.session import Session
 
 
@@ -37,8 +39,9 @@ from tui.cli.session import Session
 @VMS
 @takes_change_options()
 def clear(session: Session, given: ChangeOptions, vm: str) -> int:
-    """Remove the constraints that moves and bans have left on VM. After an abandoned operation,
-    take back only what that has set: its constraint, on-fail=block, tuning, maintenance mode.
+    """Remove all bans and the preference of VM, whoever has set them. After an interrupted
+    operation, revert only what that has set: its constraint, on-fail=block, tuning, maintenance
+    mode. The last line then names the constraints that stay.
 
     Shows the constraints and what Pacemaker would do without them, and asks first.
     """
@@ -53,12 +56,31 @@ async def _clear(listed: VMList, cli: Invocation) -> None:
     await _clear_several([*dict.fromkeys(vms)], cli)
 
 
-async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
+async def _finish_interrupted(cli: Invocation) -> set[str]:
+    """Finish what earlier runs left unfinished, and return the resources that this has cleaned up.
+    The constraints that those still have are the site's own, so they stay."""
+    unfinished = list_unfinished(cli.context)
     await cli.prepare()
+    return unfinished - list_unfinished(cli.context)
+
+
+def _report_kept(cli: Invocation, subject: Subject, names: Sequence[str]) -> None:
+    cli.printer.print_json("done", {**subject.name, **subject.state()})
+    kept = "; ".join(describe_kept(cli.backend.cluster, name) for name in names)
+    cli.printer.print_text(f"nothing is left of the earlier operation; {kept}")
+
+
+async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
+    finished = await _finish_interrupted(cli)
     cluster, subject = cli.backend.cluster, vms_subject(cli.backend, vms)
     constraints = {vm.id: vm.constraints for vm in cluster.vms if vm.id in vms}
     recorded = {name for record in cluster.records for name in (record.resource, record.cause)}
-    with_leftovers = [vm for vm in vms if constraints.get(vm) or vm in recorded]
+    done = [vm for vm in vms if vm in finished]
+    others = [vm for vm in vms if vm not in finished]
+    with_leftovers = [vm for vm in others if constraints.get(vm) or vm in recorded]
+    if done and not with_leftovers:
+        _report_kept(cli, subject, done)
+        return
     if not with_leftovers:
         cli.report_needless(subject, f"no move has left a constraint on {some_of(vms)}")
         return
@@ -71,23 +93,33 @@ async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
 
     removed = [constraint_document(c) for part in proposal.plan for c in part.plan.constraints]
     document = {"vm": None, "constraints": removed, **actions_document(proposal)}
-    await cli.offer(proposal, document, subject, require_complete=require_all)
+    if await cli.offer(proposal, document, subject, require_complete=require_all):
+        cluster = cli.backend.cluster
+        if keeping := [vm.id for vm in cluster.vms if vm.id in vms and vm.constraints]:
+            cli.printer.print_text("; ".join(describe_kept(cluster, vm) for vm in keeping))
 
 
 async def _clear_one(typed: str, cli: Invocation) -> None:
     # A resource with a record need not be a VM.
     is_left = any(typed in (r.resource, r.cause) for r in cli.backend.cluster.records)
     name = typed if is_left else await identify_vm(cli.backend, typed)
-    await cli.prepare()
+    finished = await _finish_interrupted(cli)
     require_readable(cli.backend.cluster, name)
     vm, subject = cli.backend.cluster.vm(name), vm_subject(cli.backend, name)
+    if name in finished:
+        _report_kept(cli, subject, [name])
+        return
     constraints = vm.constraints if vm is not None else ()
     if not constraints and not find_abandoned(cli.backend.cluster, name):
         require_no_record(cli.backend.cluster, name)
         cli.report_needless(subject, f"no move has left a constraint on {name}")
         return
     proposal = await propose_clear(cli.context, name)
-    if isinstance(proposal.plan, Leftovers):
+    is_recovery = not isinstance(proposal.plan, Leftovers)
+    if not is_recovery:
         constraints = proposal.plan.constraints
     document = {"vm": name, "constraints": list(map(constraint_document, constraints))}
-    await cli.offer(proposal, document | actions_document(proposal), subject)
+    has_run = await cli.offer(proposal, document | actions_document(proposal), subject)
+    vm = cli.backend.cluster.vm(name)
+    if has_run and is_recovery and vm is not None and vm.constraints:
+        cli.printer.print_text(describe_kept(cli.backend.cluster, name))

@@ -128,9 +128,10 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
     stage = last.stage
     if stage is Stage.PREPARING:
         return f"detached before the move of {vm} was sent; `vmferry status` shows its state"
-    rest = f"`vmferry clear {vm}` removes the constraint and the protection of the move"
+    # Not `clear`, which would remove the site's constraints once another run has cleaned up.
+    rest = "repeat this command to clean up"
     if stage in (Stage.CLEARING, Stage.DONE):
-        return f"detached: {vm} has arrived; {rest}, if they are still there"
+        return f"detached: {vm} has arrived; {rest}"
     if stage is Stage.MOVING:
         return (
             f"detached while the move of {vm} was being sent: `vmferry status` shows whether it "
@@ -138,5 +139,5 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
         )
     return (
         f"detached: Pacemaker continues to move {vm} to {node}, unsupervised. If the migration "
-        f"fails, a protected VM stays blocked. When it has ended, open the board, or {rest}"
+        f"fails, a protected VM stays blocked. When it has ended, open the board or {rest}"
     )

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.states import node_state_text, state_text
 from backends.backend import Backend
 from backends.model.cluster import VM
@@ -74,11 +75,12 @@ def state_words(backend: Backend, vm_id: str) -> str:
     if vm is None:
         return f"it is not known where {vm_id} is now"
     where = f" on {vm.node}" if vm.node else ""
-    ids = [constraint.id for constraint in vm.constraints]
-    left, (be, them) = ", ".join(ids), ("are", "them") if len(ids) > 1 else ("is", "it")
-    still = f"; {left} {be} set: once {vm_id} has settled, `vmferry clear {vm_id}` removes {them}"
+    still = ""
+    if any(each.resource == vm_id and each.prefers for each in backend.cluster.records):
+        removal = advise_on_move_constraint(backend.cluster, vm_id)
+        still = f"; cli-prefer-{vm_id} is still set, so run `{removal}` once {vm_id} has settled"
     kept = "; it is in maintenance mode: `vmferry abort` ends that" if vm.own_maintenance else ""
-    return f"{vm_id} {state_text(vm)}{where}{still if left else ''}{kept}"
+    return f"{vm_id} {state_text(vm)}{where}{still}{kept}"
 
 
 def _current_vm(backend: Backend, vm_id: str) -> VM | None:

@@ -52,8 +52,8 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
         State.WARNING,
         f"a move or a ban left {names}",
         "it is banned from other nodes: if its own node fails, it might not be started again. "
-        "Without the ban, Pacemaker may move or restart it at once; `vmferry clear VM` shows "
-        "that first",
+        "Without the ban, Pacemaker may move or restart it at once; "
+        "`vmferry ban VM NODE --lift` shows that first",
         vm=vm.id,
         fixes=some if keeps_some else Fix.of(*clearing_all(vm)),
         code=Code.LEFTOVERS,
@@ -70,8 +70,8 @@ def _of_preference(vm: VM) -> Iterator[Finding]:
                 "placement",
                 State.WARNING,
                 f"it returns to {each.node or 'one node'} whenever it can ({each.id})",
-                "keep that if the node is its home. If not, `vmferry clear VM` shows what would "
-                "move without it, and asks before it removes it",
+                "keep that if the node is its home. If not, `vmferry prefer VM --lift` shows what "
+                "would move without it, and asks before it removes it",
                 vm=vm.id,
                 code=Code.LEFTOVERS,
                 impact=HARMLESS,

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
-from backends.model.change import Change, ChangeKind
+from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster
 from backends.model.text import span_text
 from backends.operations.workflows.change import bans, cleanup, nodes, resources, vms
@@ -259,10 +259,17 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
 }
 
 
+def find_restored_home(steps: Iterable[Step]) -> str | None:
+    """Return the node that the VM prefers again after these steps, which undo a preference."""
+    return next((step.node for step in steps if step.until == Outcome.PREFERRED), None)
+
+
 def warning_of(cluster: Cluster, change: Change) -> str:
     """Return the warning at the top of this change's plan, such as that the guest is rebooted; it
     may be empty."""
     name, resource = change.name, cluster.resource(change.vm)
+    if change.kind is ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(change.steps)):
+        return f"This restores the earlier preference of {name} for {home}."
     if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
         what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"
         text = f"{name} {what} {change.steps[-1].node}"

@@ -18,7 +18,7 @@ from backends.model.errors import (
 )
 from backends.model.text import all_of, some_of
 from backends.operations.planning.series import name_or_count
-from backends.operations.workflows.change.kinds import SPECS
+from backends.operations.workflows.change.kinds import SPECS, find_restored_home
 
 _UNTIL: dict[str, str] = {
     Outcome.PROBED: "has been checked by Pacemaker",
@@ -55,6 +55,8 @@ def describe_success(cluster: Cluster, intent: AnyChangeIntent) -> str:
     """Return the last line of an operation whose steps have all taken effect."""
     if isinstance(intent, BatchIntent):
         return f"finished {describe_batch(intent)}"
+    if intent.kind == ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(intent.steps)):
+        return f"{intent.vm} prefers {home} again"
     done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
     still_failed_on = {each.node for each in cluster.failures if each.resource == intent.vm}
     if intent.kind == ChangeKind.CLEANUP and still_failed_on:

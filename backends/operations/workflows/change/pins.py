@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 
+from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.format import Closed
@@ -115,9 +116,10 @@ async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
     if left := _list_pinned(run.cluster, pins):
         for entry in run.entries:
             entry.close("its constraint stays")
+        removals = (f"`{advise_on_move_constraint(run.cluster, vm)}`" for vm in left)
         raise WorkflowFailed(
             f"the restart has left its constraint on {all_of(left)} ({reason})",
-            fix=f"`vmferry clear {','.join(left)}` shows what would happen without it",
+            fix=f"to see what would happen without it, run {all_of(removals)}",
         )
 
 

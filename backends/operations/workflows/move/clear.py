@@ -1,4 +1,4 @@
-"""Removes the constraints that moves have left on a VM, and what abandoned operations have left."""
+"""Removes the bans and the preference of a VM, or only what an abandoned operation has left."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import calls
 from backends.backend import Backend
 from backends.doctor.advice import why_bans_protect
-from backends.journal.intents import ClearIntent
+from backends.journal.intents import ClearIntent, MoveIntent
 from backends.journal.store import constraint_times
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
@@ -117,7 +117,7 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
     if any(needs_recovery(cluster, each) for each in own):
         raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
     if not (vm.constraints or abandoned):
-        raise Refused(f"{name} has no leftover constraints")
+        raise Refused(f"{name} has no ban or preference")
     return await _draft_clear(context, name, vm, abandoned)
 
 
@@ -144,7 +144,7 @@ async def _draft_clear(
         deliberate = tuple(_warn_of_deliberate(vm))
         effects += _describe_constraints(context, vm)
         effects += [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
-    what = "leftovers" if abandoned else "leftover constraints"
+    what = "leftovers" if abandoned else "constraints"
     of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
     return Proposal(
         context=context,
@@ -296,9 +296,9 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
     if not (run.records or (vm and vm.constraints)):
         if proposal.work.adopted and all(each.resource != name for each in run.cluster.records):
             # They went with those of another VM of the same operation.
-            run.say(Stage.DONE, f"{name} has no leftover constraints")
+            run.say(Stage.DONE, describe_kept(run.cluster, name), holds_anywhere=True)
             return
-        raise Refused(f"{name} has no leftover constraints")
+        raise Refused(f"{name} has no ban or preference")
 
     async def require_as_shown() -> None:
         """Raise `Refused` if there are constraints or consequences that the plan did not show."""
@@ -380,15 +380,28 @@ def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
 
 
 def _close_as_cleared(run: Run, intent: ClearIntent) -> None:
-    """Close the journal entry, and report that the VM's location constraints are gone, or which
-    ones it keeps."""
+    """Close the journal entry, and report which constraints the VM keeps."""
     run.entry.close("cleared")
-    name, vm = intent.vm, run.cluster.vm(intent.vm)
-    text = f"{name} has no leftover constraints"
-    if vm and vm.constraints:
-        kept = all_of(each.id for each in vm.constraints)
-        text = f"{name} keeps {kept}, whose removal you have not confirmed"
-    run.say(Stage.DONE, text)
+    run.say(Stage.DONE, describe_kept(run.cluster, intent.vm), holds_anywhere=True)
+
+
+def describe_kept(cluster: Cluster, name: str) -> str:
+    """Name the bans and the preference that a VM has after it was cleared."""
+    vm = cluster.vm(name)
+    if vm is None or not vm.constraints:
+        return f"{name} has no ban or preference now"
+    return f"{name} keeps {all_of(each.id for each in vm.constraints)}"
+
+
+def list_unfinished(context: Context) -> set[str]:
+    """Return the resources that an operation has not finished with, according to the records in the
+    CIB and the moves in the journal."""
+    cluster = context.backend.cluster
+    names = {name for record in cluster.records for name in (record.resource, record.cause)}
+    for _, intent in context.journal.unfinished(cluster):
+        if isinstance(intent, MoveIntent):
+            names.add(intent.vm)
+    return names
 
 
 CLEAR = OperationSpec(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backends.analysis.moves.outcome import MoveOutcome, why_closed
+from backends.analysis.moves.outcome import MoveOutcome, is_preferred_on, why_closed
 from backends.analysis.op_history import runs_on_after_failure
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
@@ -29,10 +29,12 @@ def explain_failed_move(
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
     # A fencing deletes the failed actions of its node, but not what is recorded.
     why = f"see what happened with {own_key('w')} on the board, or `vmferry why {intent.vm}`"
+    is_kept = vm is not None and is_preferred_on(vm, intent.target)
+    fate = "is kept" if is_kept else "was removed"
     match end:
         case MoveOutcome.REBOOTED:
             what = f"the guest was restarted: {now}"
-            fix = f"{why}; its constraint was removed"
+            fix = f"{why}; its constraint {fate}"
         case MoveOutcome.MOVED:
             what = f"the move was live, though a restart was expected: {now}"
             fix = "nothing is left to do"
@@ -68,7 +70,7 @@ def explain_failed_move(
             fix = f"`vmferry move {intent.vm} {intent.target} --dry-run` shows what prevents it"
         case _:
             what = f"the move {end.value}: {now}"
-            fix = f"{why}; its constraint was removed"
+            fix = f"{why}; its constraint {fate}"
     return WorkflowFailed(what + _describe_fencing(before, cluster, intent), fix=fix)
 
 

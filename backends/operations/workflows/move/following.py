@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Protocol
 
 from backends.aio.race import cancel
+from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster, VMState
@@ -294,7 +295,8 @@ class SentMoves:
                 await clear_moves(self._join_runs(with_open_entry), [move])
             except Refused as error:
                 what = with_reason(f"the constraint of {move.vm} remains", error.what)
-                fix = f"vmferry clear {move.vm} shows what would happen without it"
+                removal = advise_on_move_constraint(self._run.cluster, move.vm)
+                fix = f"`{removal}` shows what would happen without it"
                 await self._queue.on_failure(move.vm, WorkflowFailed(what, fix=fix))
         for vm in self._recalled:
             if vm not in self._held:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from backends.analysis.health.lifting import advise_on_constraint
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
 from backends.model.commands import constraint_commands, edit_marks
@@ -74,7 +75,7 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
     for each in vm.constraints:
         if each.kind is ConstraintKind.PREFER or each.node == node:
             what = f"{each.id} contradicts a preference of {vm.id} for {node}"
-            raise Refused(what, fix=f"`vmferry clear {vm.id}` removes it")
+            raise Refused(what, fix=f"`{advise_on_constraint(cluster, each)}` removes it")
     preference = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
     command = replace(
         constraint_commands.add_constraint(preference), purpose=f"keep {vm.id} on {node}"

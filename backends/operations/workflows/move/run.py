@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_own
+from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import (
     GUARDED,
     SETTLED_S,
@@ -131,7 +132,8 @@ async def _clear_and_close(ended: EndedMove) -> None:
         run.entry.close(f"{end.value}; its constraint stays", closed)
         now = standing_text(require_vm(run.cluster, intent.vm))
         what = f"{now} after the move ({end.value}), and its constraint remains: {error.what}"
-        fix = f"vmferry clear {vm.id} shows what would happen without it"
+        removal = advise_on_move_constraint(run.cluster, vm.id)
+        fix = f"`{removal}` shows what would happen without it"
         raise join_errors([*errors, WorkflowFailed(what, fix=fix)]) from error
     run.entry.close(end.value, closed)
     if end is not expected or vm.node != intent.target:
@@ -183,11 +185,9 @@ def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bo
 async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
     """Remove the moves' location constraints and temporary settings, such as `on-fail=block` and
     the maintenance mode of dependent resources, in one CIB write. A move with `keep` leaves its
-    constraint, and the settings on its own VM. It replaces the VM's own preference only if the VM
-    has arrived. Raises `Refused`."""
+    constraint if its VM has arrived. Raises `Refused`."""
     names = {each.vm for each in moves}
-    with_home = {each.resource for each in run.records if each.displaced and not each.evacuates}
-    kept = {each.vm for each in moves if each.keep} - with_home
+    kept = {each.vm for each in moves if _is_left_as_it_is(run, each)}
 
     def list_edits(cluster: Cluster) -> list[Command]:
         """Return the removals of the moves' location constraints, except those that are meant to
@@ -233,6 +233,19 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
             return
         await run.supervisor.recover_blocked()
     await clear()
+
+
+def _is_left_as_it_is(run: Run, move: MoveIntent) -> bool:
+    """Return whether the end of this move changes neither its constraint nor its VM's record."""
+    if not move.keep:
+        return False
+    record = next((r for r in run.records if r.resource == move.vm and r.prefers), None)
+    if record is None:
+        vm = run.cluster.vm(move.vm)
+        return vm is not None and vm.node == move.target
+    # An evacuation removes its constraints itself. Any other move has a record only to restore the
+    # preference that it displaces.
+    return record.evacuates is not None or record.displaced is None
 
 
 def _list_failed_ahead(run: Run, cluster: Cluster, vm: VM) -> list[str]:

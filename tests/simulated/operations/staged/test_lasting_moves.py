@@ -10,6 +10,7 @@ from backends.model.commands import constraint_commands
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.operations.planning.proposal import Context
+from backends.operations.progress import Stage
 from backends.operations.undo import past_actions, propose_undo
 from backends.operations.workflows.move.proposal import MoveOptions, propose_move
 from support.operations.acts import confirm, next_start
@@ -120,6 +121,19 @@ async def test_the_home_stays_if_the_vm_does_not_arrive(backend, context, keep):
             await propose_move(context, ["web1"], "bravo", MoveOptions(keep=keep))
         )
     assert await settle(backend) == ("alpha", {home("web1")})
+
+
+@pytest.mark.parametrize("homes", [(), (home("web1"),)])
+async def test_a_move_that_is_called_off_keeps_no_constraint(backend, context, homes):
+    await add(backend, *homes, scores={"alpha": 500})
+
+    def close_target(progress):
+        if progress.is_command and progress.stage is Stage.MOVING:
+            backend.world.state.hosts["bravo"].standby = True
+
+    with pytest.raises(VmferryError, match="called off"):
+        await confirm(await propose_move(context, ["web1"], "bravo"), close_target)
+    assert await settle(backend) == ("alpha", {*homes})
 
 
 async def test_a_later_run_keeps_the_constraint_too(backend, context):

@@ -1,0 +1,52 @@
+"""The commands to advise for removing certain constraints of a VM, and no others. Pure.
+
+`vmferry clear VM` removes all of its bans and its preference, which may be the site's own.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+
+from backends.analysis.health.problems import Step
+from backends.model.cluster import VM, Cluster, Constraint
+from backends.model.cluster_shell import in_shell
+from backends.model.commands.constraint_commands import delete_constraint
+
+
+def advise_on_constraint(cluster: Cluster, constraint: Constraint) -> str:
+    """Return the command that removes this one ban or preference."""
+    if constraint.node is None or constraint.node_left or cluster.vm(constraint.vm) is None:
+        # vmferry lifts none that has a rule, that names no present node, or that is a group's.
+        return in_shell(str(delete_constraint(constraint.id)), cluster.shell)
+    return shlex.join(("vmferry", constraint.kind.value, constraint.vm, constraint.node, "--lift"))
+
+
+def advise_on_bans(
+    cluster: Cluster, vm: VM, bans: Sequence[Constraint], *, may_be_intended: bool = False
+) -> tuple[Step, ...]:
+    """Return the steps that remove these bans of the VM or its group."""
+    has_record = any(vm.id in (each.resource, each.cause) for each in cluster.records)
+    clear_fits = {*bans} == {*vm.constraints} and not has_record
+    if clear_fits and len(bans) > 1:
+        proviso = ", unless they are on purpose" if may_be_intended else ""
+        return (Step(f"remove its bans{proviso}", shlex.join(("vmferry", "clear", vm.id)), "c"),)
+    proviso = ", unless it is on purpose" if may_be_intended else ""
+    steps = []
+    for ban in bans:
+        whose = "its ban" if ban.vm == vm.id else f"the ban of {ban.vm}"
+        command = advise_on_constraint(cluster, ban)
+        key = "c" if clear_fits else None
+        steps.append(Step(f"lift {whose} from {ban.node}{proviso}", command, key))
+    return tuple(steps)
+
+
+def advise_on_move_constraint(cluster: Cluster, name: str) -> str:
+    """Return the command that removes the constraint which a move or a restart has had to leave."""
+    vm = cluster.vm(name)
+    has_others = vm is not None and len(vm.constraints) > 1
+    # Only such a record outlasts its operation. With it, `clear` reverts nothing but that.
+    lasting = [each for each in cluster.records if each.displaced or each.evacuates]
+    if has_others and all(each.resource != name for each in lasting):
+        return shlex.join(("vmferry", "prefer", name, "--lift"))
+    return shlex.join(("vmferry", "clear", name))
