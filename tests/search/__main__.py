@@ -1,33 +1,39 @@
-"""Searches random clusters and operations for one that harms a guest: `make test-search`."""
+"""Searches random clusters and operations for one that breaks a promise: `make test-search`."""
 
 from __future__ import annotations
 
 import sys
 import tempfile
+from collections import Counter
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
+from textwrap import indent
 
 import click
 
-from search.steps import CONSENT
-from search.trial import FAILED, REFUSED, Result, Script, replay, search, shorten
+from search.calls import FAILED, REFUSED
+from search.trial import Result, Script, replay, search, shorten
 from support.paths import PROGRAM
 
 
 @click.command(help=__doc__)
-@click.option("--seeds", default="1-20", metavar="FIRST-LAST", help="One cluster for each.")
-@click.option("--operations", default=15, help="For each seed.")
+@click.option("--seeds", default="1-6", metavar="FIRST-LAST", help="One cluster for each.")
+@click.option("--operations", default=10, help="For each seed.")
 @click.option("--jobs", default=3, help="Labs side by side.")
 @click.option("--program", default=PROGRAM, type=Path, help="Another vmferry to try.")
 @click.option("--replay", "scripts", type=Script.parse, multiple=True, help="A printed sequence.")
+@click.option("--cluster", type=Script.parse, help="'NODES | TRAITS |', in place of drawn ones.")
+@click.option("--verbose", is_flag=True, help="Print the last words of each command, and check's.")
 @click.option("--mishaps", is_flag=True, help="Also kills, failed copies and a second operator.")
-@click.option("--shorten/--no-shorten", "short", default=True, help="Shorten failing sequences.")
+@click.option("--shorten/--no-shorten", "short", help="Shorten the sequence of each fault.")
 def main(
     seeds: str,
     operations: int,
     jobs: int,
     program: Path,
     scripts: tuple[Script, ...],
+    cluster: Script | None,
+    verbose: bool,
     mishaps: bool,
     short: bool,
 ) -> None:
@@ -35,7 +41,7 @@ def main(
     results = []
     with ProcessPoolExecutor(jobs) as pool:
         trials = {pool.submit(replay, script, program): "replay" for script in scripts} or {
-            pool.submit(search, seed, operations, program, mishaps): f"seed {seed}"
+            pool.submit(search, seed, operations, program, mishaps, cluster): f"seed {seed}"
             for seed in range(int(first), int(last or first) + 1)
         }
         for trial in as_completed(trials):
@@ -43,31 +49,32 @@ def main(
                 click.echo(f"{trials[trial]}: DID NOT END: {error!r}")
             else:
                 results.append(trial.result())
-                _report(trials[trial], trial.result())
-        faulty = [result for result in results if result.faults]
-        if short and not scripts:
-            for result in pool.map(shorten, faulty, [program] * len(faulty)):
-                click.echo(f"SHORTENED: {result}")
-    ends = [(step, code) for result in results for step, code, _ in result.operations]
-    refused = [step for step, code in ends if code == REFUSED]
+                _report(trials[trial], trial.result(), verbose=verbose)
+        faults = [fault for result in results for fault in result.faults]
+        if short:
+            for fault in pool.map(shorten, faults, [program] * len(faults)):
+                click.echo(f"SHORTENED: {fault}")
+    codes = [code for result in results for _, code, _ in result.operations]
+    kinds = Counter(kind for fault in faults for kind in fault.kinds)
     click.echo(
-        f"{len(ends)} operations: {len(refused)} refused "
-        f"({sum(CONSENT not in step for step in refused)} of them without {CONSENT}), "
-        f"{sum(code == FAILED for _, code in ends)} failed, {len(faulty)} with a fault; "
+        f"{len(codes)} commands: {codes.count(REFUSED)} refused, {codes.count(FAILED)} failed, "
+        f"{len(faults)} with a fault {dict(kinds) or ''}; "
         f"{sum(result.warned for result in results)} guests restarted as the plan had warned"
     )
-    sys.exit(bool(faulty) or len(results) < len(trials))
+    sys.exit(bool(faults) or len(results) < len(trials))
 
 
-def _report(name: str, result: Result) -> None:
-    click.echo(f"{name}: {len(result.operations)} operations: {result.script}")
-    for step, code, reason in result.operations:
-        if code:
-            click.echo(f"  exit code {code}: {step}: {reason}")
-    if result.faults:
+def _report(name: str, result: Result, *, verbose: bool) -> None:
+    click.echo(f"{name}: {len(result.operations)} commands: {result.script}")
+    if verbose:
+        click.echo(indent("\n".join(result.transcript), "  "))
+    for step, code, last_words in result.operations:
+        if code and not verbose:
+            click.echo(f"  exit code {code}: {step}: {last_words}")
+    for fault in result.faults:
         with tempfile.NamedTemporaryFile("w", prefix="vmferry-search-", delete=False) as file:
-            file.write(result.evidence)
-        click.echo(f"FAULT: {result}\n  output and logs: {file.name}")
+            file.write(fault.evidence)
+        click.echo(f"FAULT: {fault}\n  output and logs: {file.name}")
 
 
 if __name__ == "__main__":

@@ -4,50 +4,43 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element
 
 from lab import Lab
+from search.calls import Command
+from search.settings import Configuration, find_changes, read_configuration
 
-Setting = tuple[str, str, str]
-"""Something in the configuration: whose it is, its name and its value."""
+Places = Mapping[str, tuple[str, ...]]
 
 _ORDER = re.compile(r"Actions: ((?:Stop|Start|Restart|Recover|Move) +(\S+) .*)")
-_OWNERS = ("primitive", "group", "clone", "node")
-_PURPOSES = {
-    "start": {"target-role"},
-    "stop": {"target-role"},
-    "restart": {"target-role"},
-    "maintenance": {"maintenance", "maintenance-mode"},
-    "manage": {"is-managed"},
-    "unmanage": {"is-managed"},
-    "ban": {"constraint"},
-    "prefer": {"constraint"},
-    "evacuate": {"standby"},
-    "unstandby": {"standby"},
-}
-"""The settings that each command is there to change. It has to leave all others as they were."""
-_PURPOSES["undo"] = set().union(*_PURPOSES.values())
 
 
 @dataclass(frozen=True)
 class Observation:
     """The lab at one moment."""
 
-    processes: Mapping[str, tuple[str, ...]]
+    processes: Places
     """The nodes on which each VM has a QEMU process."""
     boot_ids: Mapping[str, str]
-    settings: frozenset[Setting]
+    configuration: Configuration
     orders: Mapping[str, list[tuple[str, str]]]
     """By node: all that its scheduler has ordered but live migrations, and for which resource."""
-    failed: frozenset[str]
+    failed: frozenset[str] = frozenset()
+    active: Places = field(default_factory=dict)
+    """Where Pacemaker believes each resource to be."""
 
-    def owners(self, name: str, *values: str) -> list[str]:
-        return sorted(
-            own
-            for own, key, value in self.settings
-            if key == name and value.lower() in map(str.lower, values)
-        )
+    @property
+    def misplaced(self) -> list[str]:
+        """The guests that run without a resource, on two nodes, or not where Pacemaker believes."""
+        return [
+            vm
+            for vm in sorted({*self.processes, *self.configuration.vms})
+            if self.processes.get(vm) != self.active.get(vm) or len(self.active.get(vm, ())) > 1
+        ]
+
+    def guests_on(self, node: str) -> list[str]:
+        return sorted(vm for vm, nodes in self.processes.items() if node in nodes)
 
 
 def observe(lab: Lab) -> Observation:
@@ -58,13 +51,24 @@ def observe(lab: Lab) -> Observation:
         if (nodes := tuple(n for n in lab.nodes if f"guest={vm.domain_name}," in listed[n]))
     }
     guests = lab.consoles.wait_all({vm: lab.consoles.last(vm) for vm in processes})
+    status = lab.crm_mon()
     return Observation(
         processes,
         {vm: guest.boot_id for vm, guest in guests.items()},
-        frozenset(_read_settings(lab.cib().find("configuration"), "cluster")),
+        read_configuration(lab.cib().find("configuration")),
         {node: _ORDER.findall(read_log(lab, node)) for node in lab.nodes},
-        frozenset(each.get("op_key").split("_")[0] for each in lab.crm_mon().iter("failure")),
+        frozenset(each.get("op_key").rsplit("_", 2)[0] for each in status.iter("failure")),
+        read_active(status),
     )
+
+
+def read_active(status: Element) -> Places:
+    """Return the nodes of each active resource, from the XML of crm_mon or crm_simulate."""
+    found: dict[str, set[str]] = {}
+    for resource in (*status.iter("resource"), *status.iter("group"), *status.iter("clone")):
+        for node in resource.iter("node"):
+            found.setdefault(resource.get("id").partition(":")[0], set()).add(node.get("name"))
+    return {name: tuple(sorted(nodes)) for name, nodes in found.items()}
 
 
 def read_log(lab: Lab, node: str) -> str:
@@ -78,39 +82,30 @@ def find_faults(
     command: str,
     consent: Collection[str],
     *,
-    failed: bool = False,
+    unfinished: bool = False,
 ) -> Iterator[str]:
-    """`consent`: the guests that the operator has allowed to be stopped. `failed`: a copy has
-    failed, after which a constraint may have to keep its VM where it is."""
-    purposes = {*_PURPOSES.get(command, ()), *["constraint"] * failed}
+    """Name the harm to guests and to the configuration. Each fault begins with its kind.
+
+    `consent`: the guests that the operator has allowed to be stopped. `unfinished`: the command has
+    not reported success, so its recorded settings may remain.
+    """
     spared = before.boot_ids.keys() - set(consent)
     for vm in sorted(spared):
         if after.boot_ids.get(vm) != before.boot_ids[vm]:
-            yield f"{vm} was {'rebooted' if vm in after.boot_ids else 'stopped'} without consent"
+            fate = "rebooted" if vm in after.boot_ids else "stopped"
+            yield f"guest: {vm} was {fate} without consent"
     for node, orders in after.orders.items():
         for order, vm in dict.fromkeys(orders[len(before.orders[node]) :]):
             if vm in spared and "blocked" not in order:
-                yield f"the scheduler ordered, without consent: {' '.join(order.split())}"
+                yield f"guest: the scheduler ordered, without consent, {' '.join(order.split())}"
     for vm, nodes in after.processes.items():
         if len(nodes) > 1:
-            yield f"{vm} runs on {' and '.join(nodes)}"
-    for setting in sorted(before.settings ^ after.settings):
-        _, name, value = setting
-        is_new = setting in after.settings
-        if name not in purposes and (is_new or not value.startswith("cli-")):
-            yield f"{'left behind' if is_new else 'removed'}: {' '.join(setting)}"
-
-
-def _read_settings(element: Element, owner: str) -> Iterator[Setting]:
-    if element.tag in _OWNERS:
-        owner = element.get("uname") or element.get("id")
-    elif element.tag == "nvpair" and element.get("name") != "last-lrm-refresh":
-        yield owner, element.get("name"), element.get("value")
-    elif element.tag == "op":
-        yield from (
-            (owner, f"{element.get('name')} {key}", value) for key, value in element.items()
-        )
-    elif element.tag in ("rsc_location", "rsc_colocation", "rsc_order"):
-        yield element.get("rsc", owner), "constraint", element.get("id")
-    for child in element:
-        yield from _read_settings(child, owner)
+            yield f"guest: {vm} runs on {' and '.join(nodes)}"
+    changes = find_changes(
+        before.configuration,
+        after.configuration,
+        Command(command),
+        after.processes,
+        unfinished=unfinished,
+    )
+    yield from (f"configuration: {change}" for change in changes)

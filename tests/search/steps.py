@@ -2,26 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from random import Random
 
-from lab import VMS, Lab
-from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from lab import Lab, site
+from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from search.advice import Advice
+from search.calls import CONSENT, Command
 from search.oracle import Observation
 from support.waiting import PATIENCE_S
 
 HAND = "hand"
-CONSENT = "--allow-reboot"
+ADVISED = "advised"
+"""Before a command: the operator runs it because vmferry has just suggested it."""
 COLLEAGUE = "colleague"
 """Before a command: a second operator runs it, who has a journal of their own."""
-FAILING, KILLED, ABANDONED, RACED = MISHAPS = ("failing", "killed", "abandoned", "raced")
-"""`MISHAP VM COMMAND`: in the middle of the copy of that VM, the copy fails; or vmferry is killed,
-and the operator goes on; or a colleague does, without the journal. `raced VM COMMAND & OTHER`: a
-colleague begins another command then."""
-_CONSENT_CHANCE = 0.8
+CTRL_C, FAILING, KILLED, ABANDONED, RACED = MISHAPS = (
+    "ctrl-c",
+    "failing",
+    "killed",
+    "abandoned",
+    "raced",
+)
+"""`MISHAP VM COMMAND`: in the middle of the copy of that VM, the operator presses Ctrl-C; or the
+copy fails; or vmferry is killed, and the operator goes on; or a colleague does, without the
+journal. `raced VM COMMAND & OTHER`: a colleague begins another command then. `ctrl-c - COMMAND`
+presses Ctrl-C as soon as the command has changed the CIB."""
+AT_ONCE = "-"
+_CONSENT_CHANCE = 0.35
 _COLLEAGUE_CHANCE = 0.3
-_LIVE = {vm.name for vm in VMS if vm.live and not vm.group}
+_ADVICE_CHANCE = 0.5
+_DOCTORS_ADVICE_CHANCE = 0.05
+_WITHOUT_CONSENT = ("fix", "adopt", "release", "shutdown-cluster", "start-cluster", ADVISED)
+_DOMAINS = {vm.name: vm.domain_name for vm in site.VMS}
+
+Episode = tuple[float, str]
+"""How likely some steps are that belong together, and their text."""
 
 
 def draw_steps(
@@ -29,86 +46,146 @@ def draw_steps(
     nodes: Sequence[str],
     others: Sequence[str],
     look: Callable[[], Observation],
+    listen: Callable[[], Sequence[Advice]],
     *,
     mishaps: bool = False,
 ) -> Iterator[str]:
     """Endless steps. Each makes sense in the state that the one before has left."""
+    followed = set()
     while True:
-        episodes = list(_list_episodes(random, nodes, others, look()))
-        if mishaps:
-            episodes += _list_mishaps(random, nodes, look())
+        if command := _draw_advice(random, listen(), followed):
+            followed.add(command)
+            yield f"{ADVISED} {command.text}"
+            continue
+        state = look()
+        episodes = [
+            *_list_ways_back(state),
+            *_list_changes(random, nodes, others, state),
+            *_list_moves(random, nodes, state),
+            *_list_mishaps(random, nodes, state, MISHAPS if mishaps else (CTRL_C,)),
+        ]
         weights, texts = zip(*episodes, strict=True)
         for step in random.choices(texts, weights)[0].split(", "):
             if step.startswith(HAND):
                 yield step
             elif not _is_pointless(step, look()):
-                if mishaps and not step.startswith(MISHAPS) and random.random() < _COLLEAGUE_CHANCE:
+                consents = not step.startswith(_WITHOUT_CONSENT)
+                if consents and random.random() < _CONSENT_CHANCE:
+                    step = f"{step} {CONSENT}"
+                is_anybodys = not step.startswith((*MISHAPS, "undo"))
+                if mishaps and is_anybodys and random.random() < _COLLEAGUE_CHANCE:
                     step = f"{COLLEAGUE} {step}"
-                yield f"{step} {CONSENT}" if random.random() < _CONSENT_CHANCE else step
+                yield step
 
 
-def _list_episodes(
-    random: Random, nodes: Sequence[str], others: Sequence[str], state: Observation
-) -> Iterator[tuple[float, str]]:
-    """Steps that belong together, and how likely they are. Most lead back to a healthy cluster."""
-    standby = state.owners("standby", "on", "true")
-    for node in standby:
-        yield 12, f"unstandby {node}"
-    for name in state.owners("target-role", "Stopped"):
+def _draw_advice(
+    random: Random, advice: Sequence[Advice], followed: Collection[Command]
+) -> Command | None:
+    """The doctor always has some advice, so it is followed less often than a command's."""
+    fresh = [each for each in advice if each.command not in followed]
+    urgent = [each for each in fresh if each.source.verb != "doctor"]
+    if urgent and random.random() < _ADVICE_CHANCE:
+        return random.choice(urgent).command
+    if fresh and random.random() < _DOCTORS_ADVICE_CHANCE:
+        return random.choice(fresh).command
+    return None
+
+
+def _list_ways_back(state: Observation) -> Iterator[Episode]:
+    """List what leads back to a cluster that is all in service."""
+    configuration = state.configuration
+    if configuration.is_shut_down:
+        yield 1000, "start-cluster"
+    for node in configuration.owners("standby"):
+        yield 5, f"unstandby {node}"
+        yield 8, f"unstandby {node}, failback {node}"
+    for name in configuration.owners("target-role", "Stopped"):
         yield 25, f"start {name}"
-    for name in state.owners("maintenance", "on", "true") + state.owners(
-        "maintenance-mode", "true"
-    ):
-        yield 25, f"maintenance {name} --end"
-    for name in state.owners("is-managed", "false"):
-        yield 15, f"manage {name}"
-    for name in sorted({own for own, _, value in state.settings if value.startswith("cli-")}):
-        yield 6, f"clear {'mail1' if name == 'mail' else name}"
-    other = random.choice(others)
-    yield 3, f"{random.choice(('stop', 'stop', 'restart', 'refresh'))} {other}"
-    if not state.processes:
+    for name in configuration.owners("maintenance") + configuration.owners("maintenance-mode"):
+        yield 12, f"maintenance {name} --end"
+    for name in configuration.owners("is-managed", "false"):
+        yield 10, f"manage {name}"
+    for vm in sorted(state.processes.keys() - configuration.vms):
+        yield 60, f"adopt {_DOMAINS[vm]} --name {vm} --definition /srv/lab/vm/{vm}.xml"
+
+
+def _list_changes(
+    random: Random, nodes: Sequence[str], others: Sequence[str], state: Observation
+) -> Iterator[Episode]:
+    """List the commands whose purpose is not to move a guest."""
+    configuration = state.configuration
+    yield 1.5, f"{random.choice(('stop', 'restart', 'refresh'))} {random.choice(others)}"
+    yield 1, f"shutdown-cluster{random.choice(('', ' --until guests'))}, start-cluster"
+    yield 0.5, "balance"
+    if not (running := _list_running(state)):
         return
-    vm = random.choice(sorted(state.processes))
+    vm, other = random.choices(running, k=2)
     source = state.processes[vm][0]
-    yield 3, f"refresh {vm}"
-    yield 2, f"{HAND} fail {vm} {source}, cleanup {vm}"
-    yield 1, f"{HAND} fail {vm} {source}"
-    yield 2, f"{random.choice(('stop', 'restart', 'unmanage'))} {vm}"
+    vms = random.choice((vm, vm, ",".join(dict.fromkeys((vm, other)))))
+    yield 1.5, f"refresh {vm}"
+    yield 1, f"{HAND} fail {vm} {source}, cleanup {vm}"
+    yield 0.5, f"{HAND} fail {vm} {source}"
+    yield 3, f"{random.choice(('stop', 'restart', 'restart', 'unmanage'))} {vms}"
+    yield 0.7, f"{random.choice(('stop', 'unmanage', 'maintenance'))} {vm}, undo"
+    yield 0.7, f"{CTRL_C} {AT_ONCE} {random.choice(('restart', 'refresh', 'stop'))} {vm}"
     yield 1, f"maintenance {random.choice((vm, source))}"
-    if not (targets := [node for node in nodes if node not in (source, *standby)]):
+    yield 0.7, f"release {vm}"
+    yield 0.5, f"{HAND} standby {random.choice(nodes)}"
+    for cold in sorted(set(running) - set(configuration.owners("allow-migrate"))):
+        yield 1, f"fix {cold}{random.choice(('', '', ', undo'))}"
+    if constraints := configuration.find_cli_constraints(vm):
+        lifted = random.choice(constraints)
+        yield 1, f"clear {vm}"
+        yield 1.5, f"{'ban' if lifted.is_ban else 'prefer'} {vm} {lifted.node} --lift"
+
+
+def _list_moves(random: Random, nodes: Sequence[str], state: Observation) -> Iterator[Episode]:
+    if not (moves := _find_moves(nodes, state)):
         return
-    target = random.choice(targets)
-    yield 5, f"migrate {vm} {target}"
-    yield 1, f"migrate {vm} {target}, undo"
-    yield 2, random.choice((f"ban {vm} {source}", f"prefer {vm} {target}"))
-    yield 2.5, f"evacuate {source}{random.choice(('', '', ' --standby'))}"
-    yield 0.5, f"{HAND} standby {source}"
+    vm, source, target = random.choice(moves)
+    neighbours = [name for name in _list_running(state) if state.processes[name] == (source,)]
+    several = ",".join(random.sample(neighbours, random.randint(1, len(neighbours))))
+    lifetime = random.choice(("", " --for 2h"))
+    undo = random.choice(("", "", ", undo"))
+    yield 4, f"move {vm} {target}{random.choice(('', '', '', ' --keep'))}{undo}"
+    yield 4, f"move {several} {target}{undo}"
+    yield 2.5, f"{random.choice((f'ban {vm} {source}', f'prefer {vm} {target}'))}{lifetime}{undo}"
+    yield 5, f"evacuate {source}{random.choice(('', '', '', ' --standby'))}"
     yield 0.5, f"{HAND} move {vm} {target}"
-    yield 2.5, f"{HAND} slow-move {vm} {target}, abort {vm}"
+    yield 1.5, f"{HAND} slow-move {vm} {target}, abort {vm}"
     scope = random.choice(("cluster", vm))
     end = f"maintenance {scope} --end"
     there, back = (f"{HAND} virsh-migrate {vm} {node}" for node in (target, source))
-    yield 1, f"maintenance {scope}, {there}, {end}, {back}, {end}"
+    yield 0.4, f"maintenance {scope}, {there}, {end}, {back}, {end}"
 
 
 def _list_mishaps(
-    random: Random, nodes: Sequence[str], state: Observation
-) -> Iterator[tuple[float, str]]:
-    standby = state.owners("standby", "on", "true")
-    moves = [
-        (vm, places[0], target)
-        for vm, places in sorted(state.processes.items())
-        for target in nodes
-        if vm in _LIVE and target not in (*places, *standby)
-    ]
-    if not moves:
+    random: Random, nodes: Sequence[str], state: Observation, mishaps: Sequence[str]
+) -> Iterator[Episode]:
+    live = state.configuration.owners("allow-migrate")
+    if not (moves := [move for move in _find_moves(nodes, state) if move[0] in live]):
         return
     (vm, source, target), (other, _, elsewhere) = random.choices(moves, k=2)
-    for weight, command in ((4, f"migrate {vm} {target}"), (1.5, f"evacuate {source}")):
-        for mishap in (FAILING, KILLED, ABANDONED):
-            yield weight, f"{mishap} {vm} {command}"
-        second = random.choice((f"migrate {other} {elsewhere}", f"abort {vm}", f"clear {vm}"))
-        yield weight, f"{RACED} {vm} {command} & {second}"
+    second = random.choice((f"move {other} {elsewhere}", f"abort {vm}", f"clear {vm}"))
+    for weight, command in ((1, f"move {vm} {target}"), (0.6, f"evacuate {source}")):
+        for mishap in mishaps:
+            step = f"{mishap} {vm} {command}{f' & {second}' if mishap == RACED else ''}"
+            yield weight * (3 if mishap == CTRL_C else 1), step
+
+
+def _list_running(state: Observation) -> list[str]:
+    return sorted(state.configuration.vms.intersection(state.processes))
+
+
+def _find_moves(nodes: Sequence[str], state: Observation) -> list[tuple[str, str, str]]:
+    """Return each running VM with its node and each other node that is not in standby."""
+    targets = [node for node in nodes if node not in state.configuration.owners("standby")]
+    return [
+        (vm, state.processes[vm][0], target)
+        for vm in _list_running(state)
+        for target in targets
+        if target not in state.processes[vm]
+    ]
 
 
 def _is_pointless(step: str, state: Observation) -> bool:
@@ -119,14 +196,12 @@ def _is_pointless(step: str, state: Observation) -> bool:
         case ["cleanup", vm]:
             return vm not in state.failed
         case ["maintenance", name, "--end"]:
-            return not _is_in_maintenance(name, state)
+            return not state.configuration.is_in_maintenance(name)
+        case ["failback", node]:
+            return node in state.configuration.owners("standby")
+        case ["start-cluster"]:
+            return not state.configuration.is_shut_down
     return False
-
-
-def _is_in_maintenance(name: str, state: Observation) -> bool:
-    return name in state.owners("maintenance", "on", "true") or bool(
-        state.owners("maintenance-mode", "true")
-    )
 
 
 def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bool]) -> bool:
@@ -148,10 +223,10 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
             set_speed(lab, vm, UNLIMITED_MIB_PER_S)
         case ["virsh-migrate", vm, node]:
             # Outside maintenance, Pacemaker would harm the guest without any help of vmferry.
-            if _is_in_maintenance(vm, state):
+            if state.configuration.is_in_maintenance(vm):
                 for source in set(state.processes.get(vm, ())) - {node}:
                     uri = f"qemu+tcp://{node}/system"
-                    lab.run(source, "virsh", "migrate", "--live", "--unsafe", DOMAINS[vm], uri)
+                    lab.run(source, "virsh", "migrate", "--live", "--unsafe", lab.domains[vm], uri)
         case _:
             raise ValueError(f"no such step: {step}")
     return False
@@ -159,11 +234,11 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
 
 def is_copying(lab: Lab, vm: str, state: Observation) -> bool:
     return any(
-        "Data remaining" in lab.run(at, "virsh", "domjobinfo", DOMAINS[vm], check=False)
+        "Data remaining" in lab.run(at, "virsh", "domjobinfo", lab.domains[vm], check=False)
         for at in state.processes.get(vm, ())
     )
 
 
 def set_speed(lab: Lab, vm: str, mib_per_s: int) -> None:
     for node in lab.nodes:
-        lab.run(node, "virsh", "migrate-setspeed", DOMAINS[vm], mib_per_s, check=False)
+        lab.run(node, "virsh", "migrate-setspeed", lab.domains[vm], mib_per_s, check=False)

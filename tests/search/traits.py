@@ -2,55 +2,90 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from random import Random
 from xml.etree.ElementTree import Element, fromstring, tostring
 
-from lab import Lab, reset
-from lab.cib import CLONE, VMS
+from lab import Lab, reset, site
+from lab.cib import CLONE
 
-SINGLE_VMS = tuple(vm.name for vm in VMS if not vm.group)
+SITE = "site"
+"""The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
+SINGLE_VMS = tuple(vm.name for vm in site.VMS if not vm.group)
 DAMPEN_S = 1
 """How long the attribute of the ping resource takes to reach the CIB."""
+_LIFETIMES = {"running": "2099-01-01 00:00:00 +00:00", "expired": "2021-03-04 10:00:00 +00:00"}
+_LATE = ("home", "standby", "maintenance")
+"""These are added when the VMs have settled, as at a real site."""
 
 
 def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
     """Dependencies all point the same way, so that they form no circle."""
     vms = random.sample(SINGLE_VMS, len(SINGLE_VMS))
+    placed = [*vms, "mail"]
 
     def pick(count: int) -> str:
         return " ".join(sorted(random.sample(vms, count), key=vms.index))
 
+    def lifetime() -> str:
+        return random.choice(("", "", "", " running", " expired"))
+
+    def location() -> str:
+        return f"{random.choice(placed)} {random.choice(nodes)}"
+
     chances = {
-        f"colocation {pick(2)} INFINITY": 0.6,
-        f"colocation {pick(2)} {random.choice(('-INFINITY', '-200', '200'))}": 0.25,
-        f"order {pick(2)}": 0.3,
-        f"set {random.choice(('colocation', 'order'))} {pick(3)}": 0.2,
-        f"colocation mail {pick(1)} INFINITY": 0.15,
-        f"clone {pick(2)}": 0.4,
-        f"promotable {random.choice((1, 2, 2))} {pick(1)}": 0.3,
-        f"ping {pick(2)}": 0.45,
-        f"utilization {random.choice(('balanced', 'utilization'))} {7 - len(nodes)}": 0.25,
-        f"preference {pick(1)} {random.choice(nodes)} 200": 0.5,
-        f"stickiness {random.choice((0, 1, 1000))}": 0.2,
-        "live db1": 0.3,
+        f"colocation {pick(2)} INFINITY": 0.5,
+        f"colocation {pick(2)} {random.choice(('-INFINITY', '-200', '200'))}": 0.2,
+        f"order {pick(2)}": 0.25,
+        f"set {random.choice(('colocation', 'order'))} {pick(3)}": 0.1,
+        f"colocation mail {pick(1)} INFINITY": 0.1,
+        f"promotable {random.choice((1, 2, 2))} {pick(1)}": 0.15,
+        f"ping {pick(2)}": 0.2,
+        f"utilization {random.choice(('balanced', 'utilization'))} {7 - len(nodes)}": 0.15,
+        f"preference {location()} 200": 0.2,
+        f"rule {location()} {random.choice((50, 500, 500, 'INFINITY'))}": 0.35,
+        f"ban {location()}{lifetime()}": 0.6,
+        f"ban {location()} {random.choice(tuple(_LIFETIMES))}": 0.25,
+        f"stickiness {random.choice((0, 0, 1, 'INFINITY', 'INFINITY'))}": 0.45,
+        f"live {site.DB1}": 0.6,
+        f"first {site.MAIL1}": 0.8,
     }
-    return [trait for trait, chance in chances.items() if random.random() < chance]
+    homes = random.choice((0.0, 0.5, 0.9, 0.9))
+    chances |= {f"home {name}{lifetime()}": homes for name in placed}
+    chances[f"{random.choice(('standby', 'maintenance'))} {random.choice(nodes)}"] = 0.3
+    return [SITE, *(trait for trait, chance in chances.items() if random.random() < chance)]
 
 
 def other_resources(traits: Sequence[str]) -> list[str]:
     kinds = {trait.split()[0] for trait in traits}
-    return ["storage", "mail-ip", *sorted(kinds & {"ping", "promotable"}) * 2]
+    storage = "p_fs" if SITE in traits else "storage"
+    return [storage, "mail-ip", *sorted(kinds & {"ping", "promotable"}) * 2]
 
 
 def configure(configuration: Element, traits: Sequence[str]) -> None:
-    """Adds the traits, and lifts the speed limits that other tests need."""
+    """Add all traits but the late ones, and lift the speed limits that other tests need."""
     for parameters in configuration.iter("instance_attributes"):
         for limit in parameters.findall("nvpair[@name='migration_speed']"):
             parameters.remove(limit)
     for trait in traits:
-        _add_trait(configuration, trait)
+        if not trait.startswith(_LATE):
+            _add_trait(configuration, trait)
+
+
+def configure_late(
+    configuration: Element, traits: Sequence[str], places: Mapping[str, str]
+) -> None:
+    """Add the late traits. A home is the node that `places` has for that VM or group."""
+    for trait in traits:
+        match trait.split():
+            case ["home", name, *lifetime] if name in places:
+                _add_cli_constraint(configuration, "prefer", name, places[name], *lifetime)
+            case ["standby" | "maintenance" as name, node]:
+                attributes = fromstring(_pairs("instance_attributes", {name: "on"}))
+                attributes.set("id", f"nodes-{node}")
+                attributes[0].set("id", f"nodes-{node}-{name}")
+                configuration.find(f"nodes/node[@uname='{node}']").append(attributes)
 
 
 @contextmanager
@@ -82,6 +117,14 @@ def _add_trait(configuration: Element, trait: str) -> None:
         add("constraints", f"<rsc_{kind} {attributes}>{inside}</rsc_{kind}>")
 
     match trait.split():
+        case ["site"]:
+            constraints = configuration.find("constraints")
+            constraints[:] = [each for each in constraints if not each.get("id").startswith("cli-")]
+        case ["ban", name, node, *lifetime]:
+            _add_cli_constraint(configuration, "ban", name, node, *lifetime)
+        case ["rule", name, node, score]:
+            expression = f'<expression attribute="#uname" operation="eq" value="{node}"/>'
+            constrain("location", f'rsc="{name}"', f'<rule score="{score}">{expression}</rule>')
         case ["colocation", first, then, score]:
             constrain("colocation", f'rsc="{then}" with-rsc="{first}" score="{score}"')
         case ["order", first, then]:
@@ -100,6 +143,9 @@ def _add_trait(configuration: Element, trait: str) -> None:
                 else:
                     resources.remove(member)
                     resources[-1].append(member)
+        case ["first", vm]:  # Only the first member of a group can migrate live.
+            group = configuration.find(f".//primitive[@id='{vm}']/..")
+            group[:] = sorted(group, key=lambda member: member.get("id") != vm)
         case ["template", *vms]:
             _share_template(configuration.find("resources"), vms)
         case ["clone", *vms]:
@@ -127,8 +173,8 @@ def _add_trait(configuration: Element, trait: str) -> None:
             add("crm_config/*", f'<nvpair name="placement-strategy" value="{strategy}"/>')
             for node in configuration.iterfind("nodes/node"):
                 add(f"nodes/*[@id='{node.get('id')}']", _pairs("utilization", {"cpu": capacity}))
-            for vm in VMS:
-                add(f".//primitive[@id='{vm.name}']", _pairs("utilization", {"cpu": "1"}))
+            for vm in configuration.findall(".//primitive[@type='VirtualDomain']"):
+                add(f".//primitive[@id='{vm.get('id')}']", _pairs("utilization", {"cpu": "1"}))
         case ["preference", vm, node, score]:
             constrain("location", f'rsc="{vm}" node="{node}" score="{score}"')
         case ["stickiness", score]:
@@ -137,6 +183,28 @@ def _add_trait(configuration: Element, trait: str) -> None:
             add(f".//primitive[@id='{vm}']", _pairs("meta_attributes", {"allow-migrate": "true"}))
         case _:
             raise ValueError(f"no such trait: {trait}")
+
+
+def _add_cli_constraint(
+    configuration: Element, kind: str, name: str, node: str, lifetime: str = ""
+) -> None:
+    """Write what `crm_resource --move` or `--ban` does, with or without `--lifetime`."""
+    identity = f"cli-ban-{name}-on-{node}" if kind == "ban" else f"cli-prefer-{name}"
+    score = "-INFINITY" if kind == "ban" else "INFINITY"
+    begin = f'<rsc_location id="{identity}" rsc="{name}" role="Started"'
+    xml = f'{begin} node="{node}" score="{score}"/>'
+    if lifetime:
+        xml = (
+            f'{begin}><rule id="{identity}-rule" score="{score}" boolean-op="and">'
+            f'<expression id="{identity}-expr" attribute="#uname" operation="eq" value="{node}" '
+            f'type="string"/><date_expression id="{identity}-lifetime" operation="lt" '
+            f'end="{_LIFETIMES[lifetime]}"/></rule></rsc_location>'
+        )
+    constraints = configuration.find("constraints")
+    constraints[:] = [
+        *(each for each in constraints if each.get("id") != identity),
+        fromstring(xml),
+    ]
 
 
 def _share_template(resources: Element, vms: Sequence[str]) -> None:

@@ -1,48 +1,52 @@
-"""One sequence of steps on a lab of its own, until the first fault."""
+"""One sequence of steps on a lab of its own, each of them judged."""
 
 from __future__ import annotations
 
-import json
 import os
-import re
 import shutil
 import signal
-import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
-from tempfile import TemporaryFile
 from xml.etree.ElementTree import tostring
 
 from lab import Lab
-from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from lab.pace import UNLIMITED_MIB_PER_S
 from lab.reset import REPLACE
-from search.oracle import find_faults, observe, read_log
+from search.advice import Advice, collect_advice, find_bad_advice
+from search.bare import find_bare_way, is_needed
+from search.calls import CONSENT, FAILED, INTERRUPTED, REFUSED, Call, Command
+from search.desk import OPERATOR, Desk
+from search.goals import find_broken_plan, find_unmet
+from search.oracle import Observation, find_faults, observe, read_log
+from search.reports import find_untrue_check, find_untrue_findings
 from search.steps import (
     ABANDONED,
+    ADVISED,
     COLLEAGUE,
-    CONSENT,
     FAILING,
     HAND,
     MISHAPS,
-    RACED,
     do_by_hand,
     draw_steps,
-    is_copying,
     set_speed,
 )
-from search.traits import DAMPEN_S, configure, draw_traits, other_resources
+from search.traits import (
+    DAMPEN_S,
+    SITE,
+    configure,
+    configure_late,
+    draw_traits,
+    other_resources,
+)
 from support.paths import PROGRAM
 from support.plans import warned_of
 from support.waiting import PATIENCE_S
 
-FAILED, REFUSED = 1, 4
-OPERATOR = "operator"
 ABANDONED_WITHIN_S = 60
-RACE_S = 10
 NODES = ("alpha", "bravo", "charlie")
 
 
@@ -60,35 +64,56 @@ class Script:
     @classmethod
     def parse(cls, text: str) -> Script:
         nodes, traits, steps = (
-            tuple(filter(None, map(str.strip, part.split(",")))) for part in text.split("|")
+            tuple(filter(None, map(str.strip, part.split(", ")))) for part in text.split("|")
         )
         return cls(int(*nodes), traits, steps)
+
+
+@dataclass(frozen=True)
+class Fault:
+    """A step that has broken promises."""
+
+    script: Script
+    """It ends with that step."""
+    complaints: tuple[str, ...]
+    evidence: str = field(repr=False)
+    """What vmferry and Pacemaker said during the step."""
+
+    @property
+    def kinds(self) -> set[str]:
+        return {complaint.partition(":")[0] for complaint in self.complaints}
+
+    def __str__(self) -> str:
+        return "\n  ".join((*self.complaints, f"make test-search REPLAY='{self.script}'"))
 
 
 @dataclass
 class Result:
     script: Script
     operations: list[tuple[str, int, str]] = field(default_factory=list)
-    """Each command of vmferry, its exit code, and its reason if it gave one."""
-    faults: list[str] = field(default_factory=list)
+    """Each step with a command of vmferry, its exit code, and its last words."""
+    faults: list[Fault] = field(default_factory=list)
     warned: int = 0
     """How many guests the failed copy of another VM has restarted, as the plan had warned."""
-    evidence: str = ""
-    """What vmferry and Pacemaker said during the step with the faults."""
-
-    def __str__(self) -> str:
-        return "\n".join((*self.faults, f"  make test-search REPLAY='{self.script}'"))
+    transcript: list[str] = field(default_factory=list)
 
 
-def search(seed: int, operations: int, program: Path = PROGRAM, mishaps: bool = False) -> Result:
+def search(
+    seed: int,
+    operations: int,
+    program: Path = PROGRAM,
+    mishaps: bool = False,
+    chosen: Script | None = None,
+) -> Result:
+    """`chosen`: the nodes and traits, in place of drawn ones."""
     random = Random(seed)
-    nodes = NODES[: random.choice((2, 3))]
-    traits = draw_traits(random, nodes)
+    nodes = NODES[: chosen.nodes if chosen else random.choice((3, 3, 2))]
+    traits = chosen.traits if chosen else draw_traits(random, nodes)
     with _begin(Script(len(nodes), tuple(traits)), program) as trial:
-        steps = draw_steps(
-            random, nodes, other_resources(traits), lambda: trial.state, mishaps=mishaps
-        )
-        while len(trial.result.operations) < operations and not trial.result.faults:
+        others = other_resources(traits)
+        look, listen = (lambda: trial.state), (lambda: trial.advice)
+        steps = draw_steps(random, nodes, others, look, listen, mishaps=mishaps)
+        while len(trial.result.operations) < operations:
             trial.take(next(steps))
         return trial.result
 
@@ -96,189 +121,222 @@ def search(seed: int, operations: int, program: Path = PROGRAM, mishaps: bool = 
 def replay(script: Script, program: Path = PROGRAM) -> Result:
     with _begin(replace(script, steps=()), program) as trial:
         for step in script.steps:
-            if not trial.result.faults:
-                trial.take(step)
+            trial.take(step)
         return trial.result
 
 
-def shorten(result: Result, program: Path) -> Result:
+def shorten(fault: Fault, program: Path) -> Fault:
     """The same fault with only the last steps, and without the traits that it does not need."""
 
-    def retry(**parts: Sequence[str]) -> Result | None:
-        shorter = replay(replace(result.script, **parts), program)
-        return shorter if set(shorter.faults) & set(result.faults) else None
+    def retry(**parts: Sequence[str]) -> Fault | None:
+        faults = replay(replace(fault.script, **parts), program).faults
+        return next((each for each in faults if set(each.complaints) & set(fault.complaints)), None)
 
-    steps = result.script.steps
+    steps = fault.script.steps
     tails = (retry(steps=steps[-count:]) for count in (1, 2, 3, 6) if count < len(steps))
-    result = next(filter(None, tails), result)
-    for trait in result.script.traits:
-        result = retry(traits=tuple(t for t in result.script.traits if t != trait)) or result
-    return result
+    fault = next(filter(None, tails), fault)
+    for trait in fault.script.traits:
+        if trait != SITE:
+            fault = retry(traits=tuple(t for t in fault.script.traits if t != trait)) or fault
+    return fault
 
 
 @contextmanager
 def _begin(script: Script, program: Path) -> Iterator[_Trial]:
-    with Lab.up(script.nodes, base=f"search-{os.getpid()}", owner=os.getpid()) as lab:
+    base, is_site = f"search-{os.getpid()}", SITE in script.traits
+    with Lab.up(script.nodes, base=base, owner=os.getpid(), is_site=is_site) as lab:
         lab.enter_network()
         lab.wait_guests()
         for node in lab.nodes:  # the nodes have no ping, and the agent only needs its exit code
             lab.run(node, "ln", "-sf", "/bin/true", "/usr/bin/ping")
-        configuration = lab.cib().find("configuration")
-        configure(configuration, script.traits)
-        lab.cluster.ask(*REPLACE, stdin=tostring(configuration, encoding="unicode"))
         yield _Trial(lab, script, program)
-
-
-@dataclass
-class _Call:
-    """A command of vmferry. Its code and output are there once it has ended."""
-
-    words: Sequence[str]
-    process: subprocess.Popen[bytes]
-    stdout: str = ""
-    stderr: str = ""
-
-    @property
-    def code(self) -> int:
-        return self.process.returncode
-
-    @property
-    def documents(self) -> list[dict]:
-        return [json.loads(line) for line in self.stdout.split("\n")[:-1]]
-
-    @property
-    def plans(self) -> list[dict]:
-        return [each for each in self.documents if each["event"] == "plan"]
-
-    @property
-    def reason(self) -> str:
-        return self.documents[-1].get("reason", "") if self.documents else self.stderr.strip()
 
 
 class _Trial:
     def __init__(self, lab: Lab, script: Script, program: Path) -> None:
-        self._lab, self._program = lab, program
+        self._lab, self._desk = lab, Desk(lab, program)
         self._quiet_s = 0.3 + DAMPEN_S * ("ping" in other_resources(script.traits))
-        self._log = lab.base / "vmferry.log"
+        self._names = {*lab.nodes, *lab.domains, *lab.domains.values(), "mail"}
+        self._names.update(other_resources(script.traits))
         self.result = Result(script)
-        self._wait_idle()
+        self.advice: list[Advice] = []
+        """What vmferry has suggested after the last step."""
+        self._undone_to: Observation | None = None
+        """The state before the last step, if `undo` has to bring it back."""
+        self._started_to: Observation | None = None
+        """The state before the cluster was shut down."""
+        self._add_traits(script.traits)
         self.state = observe(lab)
 
     def take(self, step: str) -> None:
-        lab, result, before = self._lab, self.result, self.state
+        lab, result = self._lab, self.result
+        first, _, rest = step.partition(" ")
+        advice = next((each for each in self.advice if each.command.text == rest), None)
+        if (first == ADVISED and not advice) or (first == "undo" and not self._undone_to):
+            return
         result.script = replace(result.script, steps=(*result.script.steps, step))
-        if step.startswith(HAND):
-            if not do_by_hand(lab, step, before, self._is_idle):
+        if first == HAND:
+            if not do_by_hand(lab, step, self.state, self._is_idle):
                 self._wait_idle()
-            self.state = observe(lab)
+            self.state, self.advice, self._undone_to = observe(lab), [], None
+            result.transcript.append(step)
             return
         logged = {node: len(read_log(lab, node)) for node in lab.nodes}
-        printed = lab.consoles.sizes()
-        self._log.write_text("")
-        first, *rest = words = step.split()
-        if first in MISHAPS:
-            calls = self._run_with_mishap(first, rest[0], rest[1:])
-        else:
-            calls = [self._run(rest, COLLEAGUE) if first == COLLEAGUE else self._run(words)]
-        main = calls[0]
-        result.operations.append((step, main.code, main.reason))
-        failed = first == FAILING or any(call.words[0] == "abort" for call in calls[1:])
-        for vm in dict.fromkeys(re.findall(r"(\w+) stays blocked", main.reason) if failed else ()):
-            calls.append(self._run(["abort", vm, CONSENT]))  # as it advises
-        consent = {vm for call in calls for vm in _read_consent(call)}
-        plans = (plan for call in calls if failed and call.code != REFUSED for plan in call.plans)
-        warned = {vm for plan in plans for vm in warned_of(plan, rest[0])} - consent
-        if main.words[0] == "abort":
-            set_speed(lab, main.words[1], UNLIMITED_MIB_PER_S)
-            if main.code == REFUSED:  # the move by hand goes on, with all its effects
-                consent = set(before.boot_ids)
+        self._desk.log.write_text("")
+        before, printed = self.state, lab.consoles.sizes()
+        calls = self._call(step)
         self._wait_idle()
         self.state = observe(lab)
-        result.warned += sum(
-            before.boot_ids.get(vm) != self.state.boot_ids.get(vm) for vm in warned
-        )
-        consent |= warned
-        result.faults += find_faults(before, self.state, main.words[0], consent, failed=failed)
-        result.faults += (f"two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed))
-        for call in calls:
-            is_usual = call.code in (0, FAILED, REFUSED) or (first in MISHAPS and call.code < 0)
-            if not is_usual or "bug in vmferry" in call.stderr:
-                result.faults.append(f"exit code {call.code}: {call.reason}")
-        if result.faults:
-            said = (text for call in calls for text in (call.stdout, call.stderr))
+        reports = [self._desk.run(Command(verb)) for verb in ("check", "doctor")]
+        complaints = [
+            *self._judge_harm(step, calls, before),
+            *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
+            *self._judge_result(calls[0], before, is_disturbed=self._is_disturbed(step, calls)),
+            *(f"report: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
+            *(f"report: {each}" for each in find_untrue_findings(reports[1], self.state)),
+        ]
+        if first == ADVISED:
+            complaints += self._judge_advice(advice, calls[0], before, reports)
+        self._remember(step, calls, reports, before)
+        told = {each for fault in result.faults for each in fault.complaints}
+        if complaints := [each for each in complaints if each not in told]:
+            said = (text for call in (*calls, *reports) for text in (call.stdout, call.stderr))
             logs = (read_log(lab, node)[start:] for node, start in logged.items())
-            result.evidence = "\n".join((*said, self._log.read_text(), *logs))
+            evidence = "\n".join((*said, self._desk.log.read_text(), *logs))
+            result.faults.append(Fault(result.script, tuple(complaints), evidence))
 
-    def _run_with_mishap(self, mishap: str, vm: str, words: Sequence[str]) -> list[_Call]:
-        """The command, and those that follow from the mishap. It needs a copy of the VM."""
-        lab, before = self._lab, self.state
-        consent = [CONSENT] * (CONSENT in words)
-        commands = " ".join(word for word in words if word != CONSENT).split(" & ")
-        own, *other = ([*command.split(), *consent] for command in commands)
-        calls = []
-        set_speed(lab, vm, ENDLESS_MIB_PER_S)
-        with ExitStack() as running:
-            calls.append(call := running.enter_context(self._start(own)))
-            lab.wait(
-                lambda: call.process.poll() is not None or is_copying(lab, vm, before),
-                3 * PATIENCE_S,
-                f"the copy of {vm}",
-            )
-            if call.process.poll() is not None:
-                pass
-            elif mishap == FAILING:
-                lab.run(before.processes[vm][0], "virsh", "domjobabort", DOMAINS[vm], check=False)
-            elif mishap == RACED:
-                calls.append(running.enter_context(self._start(*other, COLLEAGUE)))
-                with suppress(subprocess.TimeoutExpired):  # it may wait for the copy
-                    calls[-1].process.wait(RACE_S)
-            else:
-                call.process.kill()
-            set_speed(lab, vm, UNLIMITED_MIB_PER_S)
-        set_speed(lab, vm, UNLIMITED_MIB_PER_S)  # the end of a job may have restored the old limit
-        if call.code == -signal.SIGKILL:
-            calls += self._take_back(vm, consent, without_journal=mishap == ABANDONED)
+    def _call(self, step: str) -> list[Call]:
+        """Run the step's command, and those that follow from its mishap."""
+        desk = self._desk
+        first, _, rest = step.partition(" ")
+        if first == COLLEAGUE:
+            calls = [desk.run(Command(rest), COLLEAGUE)]
+        elif first not in MISHAPS:
+            calls = [desk.run(Command(rest if first == ADVISED else step))]
+        else:
+            vm, _, text = rest.partition(" ")
+            calls = desk.run_with_mishap(first, vm, text, self.state)
+            calls += self._recover(first, vm, calls[0])
+        if calls[0].command.verb == "abort":
+            set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)
         return calls
 
-    def _take_back(self, vm: str, consent: Sequence[str], *, without_journal: bool) -> list[_Call]:
-        """`clear` for each VM that has something left."""
+    def _recover(self, mishap: str, vm: str, call: Call) -> list[Call]:
+        """Do what vmferry advises after a mishap. After a kill, the manual says `clear`."""
         self._wait_idle()
-        if not without_journal:
-            return [self._run(["clear", vm, *consent])]
+        if call.code == INTERRUPTED:
+            advised = [each.command for each in collect_advice(call, self._names)]
+            return [self._desk.run(command) for command in advised or [call.command]]
+        if call.code != -signal.SIGKILL:
+            advised = [each.command for each in collect_advice(call, self._names)]
+            return [self._desk.run(command) for command in advised if command.verb == "abort"]
+        consent = f" {CONSENT}" * call.command.has(CONSENT)
+        if mishap != ABANDONED:
+            return [self._desk.run(Command(f"clear {vm}{consent}"))]
         shutil.rmtree(self._lab.base / OPERATOR)
         calls, end = [], time.monotonic() + ABANDONED_WITHIN_S
         while time.monotonic() < end:
-            left = {owner for owner, *_ in observe(self._lab).settings - self.state.settings}
-            if not (vms := sorted(left & DOMAINS.keys())):
+            left = observe(self._lab).configuration.recorded - self.state.configuration.recorded
+            if not left:
                 break
-            calls += (self._run(["clear", name, *consent], COLLEAGUE) for name in vms)
+            calls.append(self._desk.run(Command(f"clear {min(left)}{consent}"), COLLEAGUE))
         return calls
 
-    def _run(self, words: Sequence[str], who: str = OPERATOR) -> _Call:
-        with self._start(words, who) as call:
-            return call
+    def _is_disturbed(self, step: str, calls: Sequence[Call]) -> bool:
+        """A mishap does not happen if the command ends without a copy."""
+        main = calls[0]
+        return step.startswith(MISHAPS) and (main.code != REFUSED or len(calls) > 1)
 
-    @contextmanager
-    def _start(self, words: Sequence[str], who: str = OPERATOR) -> Iterator[_Call]:
-        """The block ends when the command has."""
-        login = ("--host", "alpha", *self._lab.login_options)
-        with TemporaryFile("w+") as stdout, TemporaryFile("w+") as stderr:
-            process = subprocess.Popen(
-                (self._program, *login, *words, "--yes", "--json", "--log", self._log),
-                env={"PATH": os.environ["PATH"], "HOME": str(self._lab.base / who)},
-                stdin=subprocess.DEVNULL,
-                stdout=stdout,
-                stderr=stderr,
+    def _judge_harm(self, step: str, calls: Sequence[Call], before: Observation) -> Iterator[str]:
+        main, after = calls[0], self.state
+        consent = {vm for call in calls for vm in call.consent}
+        if main.command.verb == "abort" and main.code == REFUSED:
+            consent = set(before.boot_ids)  # The move by hand goes on, with all its effects.
+        if step.startswith(FAILING) or any(call.command.verb == "abort" for call in calls[1:]):
+            plans = (plan for call in calls if call.code != REFUSED for plan in call.plans)
+            warned = {vm for plan in plans for vm in warned_of(plan, step.split()[1])} - consent
+            self.result.warned += sum(
+                before.boot_ids.get(vm) != after.boot_ids.get(vm) for vm in warned
             )
-            call = _Call(words, process)
-            try:
-                yield call
-                process.wait(3 * PATIENCE_S)
-            finally:
-                process.kill()
-            stdout.seek(0)
-            stderr.seek(0)
-            call.stdout, call.stderr = stdout.read(), stderr.read()
+            consent |= warned
+        unfinished = main.code != 0
+        # A colleague's move or `clear` has its own purpose; one that was advised has none.
+        commands = [main.command, *(each.command for each in calls[1:2] if " & " in step)]
+        verdicts = [
+            list(find_faults(before, after, command.text, consent, unfinished=unfinished))
+            for command in commands
+        ]
+        yield from (fault for fault in verdicts[0] if fault in verdicts[-1])
+        for call in calls:
+            is_usual = call.code in (0, FAILED, REFUSED) or step.startswith(MISHAPS)
+            if not is_usual or "bug in vmferry" in call.stderr:
+                yield f"crash: exit code {call.code}, {call.last_words}"
+
+    def _judge_result(
+        self, call: Call, before: Observation, *, is_disturbed: bool
+    ) -> Iterator[str]:
+        lab, command, after = self._lab, call.command, self.state
+        if is_disturbed:
+            return
+        earlier = {"undo": self._undone_to, "start-cluster": self._started_to}.get(command.verb)
+        if call.code == 0:
+            unmet = find_unmet(command, earlier or before, after)
+            yield from (f"goal: exit code 0, but {each}" for each in unmet)
+        if not before.misplaced:
+            yield from (f"plan: {each}" for each in find_broken_plan(call, before, after))
+        if call.code and (way := find_bare_way(lab, command, after)):
+            yield f"refusal: {call.last_words}; this would have done no harm: {way}"
+        new = after.configuration.own_constraints - before.configuration.own_constraints
+        kept = [each.resources[0] for each in new if each.id.startswith("cli-prefer-")]
+        is_plain_move = command.verb == "move" and not command.has("--keep")
+        if kept and is_plain_move and not is_needed(lab, kept, after):
+            yield f"configuration: the preference of {', '.join(kept)} is kept without need"
+
+    def _judge_advice(
+        self, advice: Advice, call: Call, before: Observation, reports: Sequence[Call]
+    ) -> Iterator[str]:
+        harms = list(find_bad_advice(advice, call, before, self.state))
+        if call.code == 0 and advice.problem:
+            again = next((each for each in reports if each.command == advice.source), None)
+            again = again or self._desk.run(Command(f"{advice.source.text} --dry-run"))
+            repeated = [each.problem for each in collect_advice(again, self._names)]
+            if advice.problem in repeated:
+                harms.append("the problem remains")
+        return (f"advice: {harm}, after {advice.text!r}" for harm in harms)
+
+    def _remember(
+        self, step: str, calls: Sequence[Call], reports: Sequence[Call], before: Observation
+    ) -> None:
+        main, after = calls[0], self.state
+        self.result.operations.append((step, main.code, main.last_words))
+        self.result.transcript += (
+            step,
+            *(f"  {call.command.verb} exits with {call.code}: {call.last_words}" for call in calls),
+            f"  {reports[0].stdout.partition(' | ')[0]}",
+        )
+        said = (calls[-1], *reports)
+        self.advice = [each for call in said for each in collect_advice(call, self._names)]
+        has_changed = (before.configuration, before.processes) != (
+            after.configuration,
+            after.processes,
+        )
+        is_undoable = main.code == 0 and has_changed and step == main.command.text
+        self._undone_to = before if is_undoable else None
+        if not before.configuration.is_shut_down:
+            self._started_to = before
+
+    def _add_traits(self, traits: Sequence[str]) -> None:
+        lab = self._lab
+        configuration = lab.cib().find("configuration")
+        configure(configuration, traits)
+        lab.cluster.ask(*REPLACE, stdin=tostring(configuration, encoding="unicode"))
+        self._wait_idle()
+        running = lab.cluster.placement()
+        places = {vm.group or vm.name: running[vm.name] for vm in lab.vms if vm.name in running}
+        configuration = lab.cib().find("configuration")
+        configure_late(configuration, traits, places)
+        lab.cluster.ask(*REPLACE, stdin=tostring(configuration, encoding="unicode"))
+        self._wait_idle()
 
     def _wait_idle(self) -> None:
         self._lab.wait(self._is_idle, PATIENCE_S, f"the cluster is idle: {self.result.script}")
@@ -291,17 +349,3 @@ class _Trial:
         dc = self._lab.crm_mon().find("summary/current_dc").get("name")
         resting = dc is not None and "S_IDLE" in ask("crmadmin", "--status", dc)
         return resting and ask("cibadmin", "--query", "--no-children") == version
-
-
-def _read_consent(call: _Call) -> set[str]:
-    """The guest that the command is to stop; with `CONSENT` also those that the plan names."""
-    if call.code == REFUSED:
-        return set()
-    words = call.words
-    consent = {words[1]} if words[0] in ("stop", "restart") else set()
-    for plan in call.plans:
-        if CONSENT in words:
-            consent.update(plan.get("stopped", ()), plan.get("reboots", ()))
-            if words[0] == "evacuate":
-                consent.update(vm["vm"] for vm in plan["vms"] if vm["fate"].startswith("is "))
-    return consent

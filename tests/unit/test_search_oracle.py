@@ -1,12 +1,53 @@
-"""The search's oracle sees each kind of harm, so that a search without faults means something."""
+"""The search's oracle sees each broken promise, so that a search without faults means something."""
+
+import json
+from random import Random
+from xml.etree.ElementTree import fromstring
 
 import pytest
 
 from backends.model.replace import replace
+from lab import site
+from search.advice import collect_advice, find_bad_advice
+from search.calls import Call, Command
+from search.goals import find_broken_plan, find_unmet
 from search.oracle import Observation, find_faults
+from search.reports import find_untrue_check, find_untrue_findings
+from search.settings import read_configuration
+from search.traits import configure, configure_late, draw_traits
 from search.trial import Script
 
-BEFORE = Observation({"web1": ("alpha",)}, {"web1": "a"}, frozenset(), {"alpha": []}, frozenset())
+NODES = ("alpha", "bravo")
+HOME = '<rsc_location id="cli-prefer-web1" rsc="web1" node="alpha" score="INFINITY"/>'
+BAN = '<rsc_location id="cli-ban-web1-on-charlie" rsc="web1" node="charlie" score="-INFINITY"/>'
+RECORD = {"vmferry-run": "1", "vmferry-prefers": "bravo", "vmferry-displaced": HOME}
+
+
+def state(node="alpha", constraints=HOME + BAN, **meta):
+    """Return a lab with one VM, which runs on this node, or on none."""
+    configuration = fromstring(
+        '<configuration><primitive id="web1" type="VirtualDomain"><meta_attributes/></primitive>'
+        f"<constraints>{constraints}</constraints></configuration>"
+    )
+    for name, value in meta.items():
+        pair = fromstring("<nvpair/>")
+        pair.attrib = {"name": name, "value": value}
+        configuration.find(".//meta_attributes").append(pair)
+    places = {"web1": (node,)} if node else {}
+    boot_ids = dict.fromkeys(places, "a")
+    return Observation(
+        places, boot_ids, read_configuration(configuration), {"alpha": []}, active=places
+    )
+
+
+def call(command, code, *documents, stderr=""):
+    return Call(Command(command), code, "".join(f"{json.dumps(d)}\n" for d in documents), stderr)
+
+
+def plan(*actions, **fields):
+    needs = ("needs_allow_unchecked", "needs_allow_state_loss", "needs_allow_overfill")
+    empty = {"refusal": None, "stopped": [], "overview": None, **dict.fromkeys(needs, False)}
+    return {"event": "plan", **empty, "actions": list(actions), **fields}
 
 
 @pytest.mark.parametrize(
@@ -16,16 +57,127 @@ BEFORE = Observation({"web1": ("alpha",)}, {"web1": "a"}, frozenset(), {"alpha":
         ({"boot_ids": {}}, "stopped", True),
         ({"orders": {"alpha": [("Stop web1 ( alpha )", "web1")]}}, "scheduler ordered", True),
         ({"processes": {"web1": ("alpha", "bravo")}}, "runs on alpha and bravo", False),
-        ({"settings": {("web1", "migrate_to on-fail", "block")}}, "left behind", False),
+        ({"configuration": state(maintenance="true").configuration}, "left behind", False),
     ],
 )
 def test_harm_is_a_fault(change, fault, excused_by_consent):
-    after = replace(BEFORE, **change)
-    (text,) = find_faults(BEFORE, after, "migrate", ())
+    after = replace(state(), **change)
+    (text,) = find_faults(state(), after, "move web1 bravo", ())
     assert fault in text
-    assert any(find_faults(BEFORE, after, "migrate", ["web1"])) != excused_by_consent
+    assert any(find_faults(state(), after, "move web1 bravo", ["web1"])) != excused_by_consent
+
+
+@pytest.mark.parametrize(
+    ("command", "after", "is_fault"),
+    [
+        ("move web1 bravo", state("bravo", BAN), False),
+        ("move web1 bravo", state("bravo", ""), True),
+        ("move web1 bravo", state("alpha", BAN), True),
+        ("evacuate alpha", state("bravo", BAN), True),
+        ("evacuate alpha", state("bravo", HOME.replace("alpha", "bravo") + BAN), True),
+        ("ban web1 charlie --lift", state("alpha", HOME), False),
+        ("ban web1 charlie --lift", state("alpha", ""), True),
+        ("clear web1", state("alpha", ""), False),
+    ],
+)
+def test_only_the_purpose_of_a_command_excuses_a_changed_constraint(command, after, is_fault):
+    assert any(find_faults(state(), after, command, ())) == is_fault
+
+
+def test_a_record_may_stay_only_after_a_failure_and_has_to_keep_the_home():
+    moved = HOME.replace("alpha", "bravo") + BAN
+    recorded = state("bravo", moved, **RECORD)
+    assert any(find_faults(state(), recorded, "evacuate alpha", ()))
+    assert not any(find_faults(state(), recorded, "evacuate alpha", (), unfinished=True))
+    assert any(find_faults(recorded, state("bravo", BAN), "evacuate alpha", ()))
+
+
+@pytest.mark.parametrize(
+    ("command", "reached", "missed"),
+    [
+        ("move web1 bravo", state("bravo"), state("alpha")),
+        ("stop web1", state(None), state("alpha")),
+        ("restart web1", replace(state(), boot_ids={"web1": "b"}), state()),
+        ("prefer web1 alpha --lift", state("alpha", BAN), state()),
+        ("clear web1", state(), state(**RECORD)),
+        ("undo", state(), state("alpha", BAN)),
+        ("start-cluster", state(), state(None)),
+    ],
+)
+def test_a_goal_holds_or_is_missed(command, reached, missed):
+    assert not any(find_unmet(Command(command), state(), reached))
+    assert any(find_unmet(Command(command), state(), missed))
+
+
+def test_a_confirmed_plan_has_to_be_carried_out():
+    migration = {"kind": "migrate", "resource": "web1", "target": "bravo"}
+
+    def is_broken(code, node, **fields):
+        ended = call("move web1 bravo", code, plan(migration, **fields))
+        return any(find_broken_plan(ended, state(), state(node)))
+
+    assert not is_broken(0, "bravo")
+    assert is_broken(0, "alpha")
+    assert is_broken(4, "alpha")
+    assert not is_broken(4, "alpha", stopped=["web1"])
+
+
+@pytest.mark.parametrize(
+    ("code", "text", "running", "is_untrue"),
+    [
+        (1, "WARNING - lab: web1 is banned from charlie", 1, False),
+        (1, "WARNING - lab: web1 is banned from bravo", 1, True),
+        (2, "CRITICAL - lab: there is no disk", 1, True),
+        (0, "OK - lab", 0, True),
+    ],
+)
+def test_check_has_to_be_true(code, text, running, is_untrue):
+    line = f"{text} | nodes=2 nodes_online=2 vms=1 vms_running={running} migrations=0\n"
+    check = Call(Command("check"), code, line)
+    assert any(find_untrue_check(check, state(), NODES)) == is_untrue
+
+
+def test_doctor_may_not_call_a_sound_machine_wrong():
+    finding = {"topic": "storage", "check": "disks", "code": "disks", "vm": "web1", "seen": "none"}
+    for verdict, is_untrue in (("wrong", True), ("unknown", False)):
+        doctor = call("doctor", 1, {"findings": [finding | {"state": verdict}]})
+        assert any(find_untrue_findings(doctor, state())) == is_untrue
+
+
+def test_advice_may_remove_only_the_constraints_that_it_mentions():
+    line = "WARNING - lab: web1 is banned from charlie → `vmferry clear web1` | nodes=2\n"
+    (advice,) = collect_advice(Call(Command("check"), 1, line), {"web1", *NODES})
+    followed = call(advice.command.text, 0)
+    assert advice.command.text == "clear web1"
+    assert not any(find_bad_advice(advice, followed, state(), state("alpha", HOME)))
+    harms = find_bad_advice(advice, followed, state(), state("alpha", ""))
+    assert list(harms) == ["it removes cli-prefer-web1"]
+
+
+def test_an_advised_option_may_not_leave_a_guest_stopped_in_place_of_a_restart():
+    stderr = "vmferry: web1 stays\n  → --allow-reboot also moves what is left, with a restart"
+    (advice,) = collect_advice(call("evacuate alpha", 1, stderr=stderr), {"web1", *NODES})
+    followed = call(advice.command.text, 0)
+    assert advice.command.text == "evacuate alpha --allow-reboot"
+    assert list(find_bad_advice(advice, followed, state(), state(None))) == [
+        "it leaves web1 stopped"
+    ]
+
+
+def test_drawn_traits_give_a_configuration_without_duplicate_ids():
+    for seed in range(50):
+        configuration = fromstring(site.cib_xml(NODES)).find("configuration")
+        configuration.find("nodes").extend(
+            fromstring(f'<node id="{n}" uname="{node}"/>') for n, node in enumerate(NODES)
+        )
+        traits = draw_traits(Random(seed), NODES)
+        configure(configuration, traits)
+        configure_late(configuration, traits, dict.fromkeys((*site.HOMES, site.WEB2), "alpha"))
+        ids = [each.get("id") for each in configuration.iterfind(".//*[@id]")]
+        references = [each.get("id") for each in configuration.iter("resource_ref")]
+        assert len(ids) - len(references) == len(set(ids)), traits
 
 
 def test_a_printed_sequence_is_read_back():
-    script = Script(2, (), ("hand fail db1 bravo", "cleanup db1 --allow-reboot"))
+    script = Script(2, (), ("hand fail db1 bravo", "move db1,web1 alpha --allow-reboot"))
     assert Script.parse(str(script)) == script

@@ -1,0 +1,116 @@
+"""Runs vmferry on a lab as an operator would, with or without a mishap."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryFile
+
+from lab import Lab
+from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from search.calls import CONSENT, Call, Command
+from search.oracle import Observation
+from search.steps import AT_ONCE, COLLEAGUE, CTRL_C, FAILING, RACED, is_copying, set_speed
+from support.waiting import PATIENCE_S
+
+OPERATOR = "operator"
+RACE_S = 10
+_OPTIONS = {"check": ("--timeout", f"{PATIENCE_S:.0f}"), "doctor": ("--json",)}
+
+
+@dataclass(frozen=True)
+class Desk:
+    lab: Lab
+    program: Path
+
+    @property
+    def log(self) -> Path:
+        return self.lab.base / "vmferry.log"
+
+    def run(self, command: Command, who: str = OPERATOR) -> Call:
+        with self._start(command, who) as (_, finish):
+            return finish()
+
+    def run_with_mishap(self, mishap: str, vm: str, text: str, before: Observation) -> list[Call]:
+        """Return the call, and that of a colleague who races it."""
+        lab = self.lab
+        own, _, other = text.partition(" & ")
+        if other.endswith(CONSENT):
+            own += f" {CONSENT}"
+        if vm == AT_ONCE:
+            epoch = self._read_epoch()
+            has_begun = lambda: self._read_epoch() != epoch  # noqa: E731
+        else:
+            has_begun = partial(is_copying, lab, vm, before)
+        with ExitStack() as running:
+            speed = running.enter_context(self._slowed(vm))
+            process, finish = running.enter_context(self._start(Command(own)))
+            finishes = [finish]
+            lab.wait(
+                lambda: process.poll() is not None or has_begun(), 3 * PATIENCE_S, f"the {text}"
+            )
+            if process.poll() is not None:
+                pass
+            elif mishap == CTRL_C:
+                process.send_signal(signal.SIGINT)
+                with suppress(subprocess.TimeoutExpired):  # It may see a copy to its end.
+                    process.wait(RACE_S)
+            elif mishap == FAILING:
+                source = before.processes[vm][0]
+                lab.run(source, "virsh", "domjobabort", lab.domains[vm], check=False)
+            elif mishap == RACED:
+                rival, finish = running.enter_context(self._start(Command(other), COLLEAGUE))
+                finishes.append(finish)
+                with suppress(subprocess.TimeoutExpired):  # It may wait for the copy.
+                    rival.wait(RACE_S)
+            else:
+                process.kill()
+            speed(UNLIMITED_MIB_PER_S)
+            return [finish() for finish in finishes]
+
+    def _read_epoch(self) -> str:
+        return self.lab.cib().get("epoch")
+
+    @contextmanager
+    def _slowed(self, vm: str) -> Iterator[Callable[[int], None]]:
+        speed = partial(set_speed, self.lab, vm) if vm != AT_ONCE else lambda _: None
+        speed(ENDLESS_MIB_PER_S)
+        yield speed
+        speed(UNLIMITED_MIB_PER_S)  # The end of a job may have restored the old limit.
+
+    @contextmanager
+    def _start(
+        self, command: Command, who: str = OPERATOR
+    ) -> Iterator[tuple[subprocess.Popen[bytes], Callable[[], Call]]]:
+        """Yield the process, and a function that waits for its end."""
+        lab = self.lab
+        hosts = lab.hosts if lab.is_site else lab.hosts[:1]
+        login = (*(f"--host={host}" for host in hosts), *lab.login_options)
+        options = _OPTIONS.get(command.verb, ("--yes", "--json", "--log", self.log))
+        with TemporaryFile("w+") as stdout, TemporaryFile("w+") as stderr:
+            process = subprocess.Popen(
+                (self.program, *login, *command.words, *options),
+                env={"PATH": os.environ["PATH"], "HOME": str(lab.base / who), "LANG": "C.UTF-8"},
+                stdin=subprocess.DEVNULL,
+                stdout=stdout,
+                stderr=stderr,
+                # A shell that runs the search in the background has it ignore Ctrl-C.
+                preexec_fn=partial(signal.signal, signal.SIGINT, signal.SIG_DFL),
+            )
+
+            def finish() -> Call:
+                process.wait(3 * PATIENCE_S)
+                stdout.seek(0)
+                stderr.seek(0)
+                return Call(command, process.returncode, stdout.read(), stderr.read())
+
+            try:
+                yield process, finish
+            finally:
+                process.kill()
