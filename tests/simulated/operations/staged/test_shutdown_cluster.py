@@ -181,6 +181,16 @@ async def test_storage_stays_if_sanlock_runs_and_cannot_be_asked(backend, contex
     assert has_storage(backend)
 
 
+@pytest.mark.parametrize("client", ["sanlock client status", "[sanlock] <defunct>"])
+async def test_a_client_of_sanlock_is_not_its_daemon(backend, context, client):
+    agent = 'class="ocf" provider="heartbeat" type="Filesystem"'
+    backend.configure("resources", cibs.vm("fs", None, "", {"directory": "/vm"}, agent))
+    backend.answers["bravo", "processes"] = ProbeResult(0, f"9 sanlock {client}\n")
+    backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(1)
+    await shut_down(context)
+    assert not has_storage(backend)
+
+
 async def test_pacemaker_stays_if_a_node_cannot_list_its_daemons(backend, context):
     backend.answers["bravo", "processes"] = ProbeResult(127)
     with pytest.raises(WorkflowFailed, match="whether bravo serves storage"):

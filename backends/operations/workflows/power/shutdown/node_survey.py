@@ -123,17 +123,24 @@ def _find_sanlock_obstacles(
     answers: Mapping[str, Facts], mounts: Mapping[str, str]
 ) -> Iterator[Obstacle]:
     """Yield an obstacle wherever sanlock has, or may have, a lockspace on one of these mounts."""
-    from backends.doctor import probes
     from backends.doctor.checks.storage.sanlock import STATUS
-    from backends.doctor.replicas import parse_daemons
 
     for node, facts in answers.items():
         status = facts.outputs[STATUS.name]
         yield from _judge_leases(node, status.stdout, mounts)
-        runs_sanlock = "sanlock" in parse_daemons(facts.outputs[probes.PROCESSES.name])
-        if mounts and runs_sanlock and not status.ok:
+        if mounts and _runs_sanlock(facts) and not status.ok:
             text = f"sanlock does not list its lockspaces, so an unmount could reset {node}"
             yield Obstacle(Kind.SANLOCK, text, nodes=(node,))
+
+
+def _runs_sanlock(facts: Facts) -> bool:
+    """Return whether sanlock's daemon runs. Its clients have the same name, and the survey's own
+    `sanlock client status` may run while `ps` does."""
+    from backends.doctor import probes
+    from backends.doctor.replicas import parse_daemons
+
+    commands = parse_daemons(facts.outputs[probes.PROCESSES.name]).get("sanlock", ())
+    return any("daemon" in command.split() for command in commands)
 
 
 def _find_dlm_obstacles(answers: Mapping[str, Facts]) -> Iterator[Obstacle]:
