@@ -376,7 +376,7 @@ def _systemctl(state: State, words: list[str], node: str | None) -> CommandResul
             node_faults.start_libvirt(state, host.name)
         case ["poweroff", "--force"] if host.online:
             node_faults.kill(state, host.name)  # It does not leave the cluster first.
-        case ["poweroff"] | ["poweroff", "--force"]:
+        case ["poweroff"] | ["poweroff", "--force" | "--ignore-inhibitors"]:
             node_faults.power_off(state, host.name)
         case _:
             return _no(1, f"systemctl: {' '.join(words)} is not known here")

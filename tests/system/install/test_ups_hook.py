@@ -65,6 +65,11 @@ def test_shutdown_ends_the_start_first_and_always_powers_off(hook, failing):
     assert last == "systemctl poweroff"
 
 
+def test_a_refused_poweroff_is_repeated_without_inhibitors(hook):
+    last = hook("shutdown 5m", "systemctl poweroff").stdout.splitlines()[-1]
+    assert last == "systemctl poweroff --ignore-inhibitors"
+
+
 @pytest.mark.parametrize("variable", VARIABLES)
 @pytest.mark.parametrize("words", ["begin", "shutdown 5m", "start 5m"])
 def test_nothing_runs_while_another_cib_is_selected(hook, words, variable):

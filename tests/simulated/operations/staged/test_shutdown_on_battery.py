@@ -318,6 +318,16 @@ async def test_own_node_is_powered_off_last_even_if_another_refuses(backend, con
     assert nodes[-1] == "alpha"
 
 
+async def test_an_inhibitor_does_not_keep_a_node_on(backend, context):
+    async def inhibit(command):
+        if command.argv == ("systemctl", "poweroff") and command.node == "bravo":
+            fail()
+
+    backend.writer = HookedWriter(backend.writer, inhibit)
+    assert (await shut_down(context, Depth.NODES)).is_success
+    assert count_sent(backend, "poweroff --ignore-inhibitors") == 1
+
+
 async def test_failure_is_cleared_so_that_the_protection_can_end(backend, context):
     failure = Failure("web1", "alpha", "monitor", 7, "", None)
     backend.before_sending("stop the VMs", lambda: backend.world.state.failures.append(failure))

@@ -335,8 +335,13 @@ class TimedShutdown:
     async def _power_off_node(self, node: str, words: Sequence[str]) -> None:
         """Tell a node to power off. Raises `WorkflowFailed` if it refuses again and again."""
         run = self._run
-        for _ in range(_POWER_OFF_ATTEMPTS):
-            failure = await attempt(run.on_node(power_off_node(node, words), Stage.CHANGING))
+        attempts = [words] * _POWER_OFF_ATTEMPTS
+        if words == POWER_OFF:
+            # From systemd 257 on, an inhibitor blocks root too, but the deadline does not wait.
+            # The plain command comes first, because sudoers may allow no other.
+            attempts[-1] = (*words, "--ignore-inhibitors")
+        for command in attempts:
+            failure = await attempt(run.on_node(power_off_node(node, command), Stage.CHANGING))
             # The connection may end with the node, or another run was faster.
             if failure is None or await read_boot_id(run.backend, node) is None:
                 return
