@@ -365,7 +365,9 @@ def untrusted(way: Route, client: Client, jump: str | None, reason: str) -> Unre
         )
     kind = key.get_algorithm()
     shown = f"{kind} {key.get_fingerprint()}"
-    if client.trusted.keys:
+    # As for ssh, a forwarded port may lead to another machine. An alias never has a port.
+    may_be_forwarded = client.trusted.is_of_port_22 and not way.alias
+    if client.trusted.keys and not may_be_forwarded:
         return _changed(way, client, f"its host key differs from the known one ({shown})")
     scan = f"ssh-keyscan -t {kind.removeprefix('ssh-').split('-')[0]} -p {way.port} {way.host}"
     if jump is not None:

@@ -10,6 +10,7 @@ from backends.clusters.ssh.known_hosts import trusted
 from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.node_name import is_ip_address
 from backends.clusters.ssh.route import Route, route
+from backends.model.errors import BadConfiguration
 from backends.model.replace import replace
 
 _STRANGER = "unknown-host.invalid"
@@ -42,7 +43,10 @@ def list_candidates(
     domain = "" if "." in address.host else _find_domain(first)
     if not domain and _account(plain) == _account(first):
         return [Candidate(plain)]
-    usual = route(login, Address(_STRANGER, address.user))
+    try:
+        usual = route(login, Address(_STRANGER, address.user))
+    except BadConfiguration:
+        return [Candidate(plain)]  # It allows no unknown name, as `CanonicalizeFallbackLocal no`.
     ways = [plain]
     if domain:
         ways.insert(0, route(login, replace(address, host=f"{address.host}.{domain}")))

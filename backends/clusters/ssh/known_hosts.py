@@ -29,6 +29,8 @@ class Trusted(Struct, frozen=True):
     keys: Sequence[asyncssh.SSHKey] = ()
     signers: Sequence[asyncssh.SSHKey] = ()
     revoked: Sequence[asyncssh.SSHKey] = ()
+    is_of_port_22: bool = False
+    """Whether the host's own port has no entry, so that those without a port were taken."""
 
 
 class KnownHosts(Struct, frozen=True):
@@ -150,7 +152,10 @@ def trusted(known: asyncssh.SSHKnownHosts, host: str, port: int | None) -> Trust
     Only the name counts, as in ssh by default: an address from a resolver proves nothing.
     """
     keys, signers, revoked, *_ = known.match(host, "", port)
-    return Trusted(keys, signers, revoked)
+    if port is None:
+        return Trusted(keys, signers, revoked)
+    own_keys, own_signers, *_ = known.match(f"[{host}]:{port}", "", None)
+    return Trusted(keys, signers, revoked, is_of_port_22=not (own_keys or own_signers))
 
 
 def format_entry(name: str, key: asyncssh.SSHKey, *, hashed: bool) -> str:

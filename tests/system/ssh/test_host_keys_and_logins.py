@@ -59,6 +59,17 @@ async def test_a_changed_key_is_not_accepted(serve: Serve, connect: Connect, sit
         await connect("alpha").first_reachable()
 
 
+@pytest.mark.parametrize(
+    ("setting", "error"), [("", HostKeyUnknown), ("  HostKeyAlias 127.0.0.1", HostKeyChanged)]
+)
+async def test_a_forwarded_port_of_a_known_host_is_a_new_host(serve, connect, site, setting, error):
+    await serve("alpha", known=False)
+    site.know("127.0.0.1", asyncssh.generate_private_key("ssh-ed25519"))
+    site.say("Host alpha", setting)
+    with pytest.raises(error):
+        await connect("alpha").first_reachable()
+
+
 @pytest.mark.parametrize("had_another", [False, True])
 @pytest.mark.parametrize("is_right", [True, False])
 async def test_a_key_that_the_proxy_command_supplies(serve, connect, site, had_another, is_right):
