@@ -244,14 +244,14 @@ def _percent(part: float, whole: float) -> float:
     return float(round(100 * max(0.0, min(1.0, part / whole))))
 
 
-_OTHER_JOBS = frozenset({1, 2, 3, 6, 7, 8, 9})
-"""Values of `virDomainJobOperation`: start, save, restore, snapshots, dump and backup."""
+_MIGRATION_JOBS = frozenset({None, 0, 4, 5})
+"""Values of `virDomainJobOperation` that may be a migration: not reported, unknown, in and out."""
 
 
 def job(stats: Mapping[str, object]) -> Job | None:
     """Convert the statistics of a migration job; `None` if no job runs (`type` 0), or another one.
     A migration may be waiting for its end."""
-    if not _integer(stats.get("type")) or _integer(stats.get("operation")) in _OTHER_JOBS:
+    if not _integer(stats.get("type")) or _integer(stats.get("operation")) not in _MIGRATION_JOBS:
         return None
     elapsed = _integer(stats.get("time_elapsed"))
     total = _integer(stats.get("data_total"))

@@ -355,6 +355,7 @@ _WHY_FENCED = {
     "cluster does not have quorum": "the cluster has no quorum",
     "deadman ticket was lost": "a ticket was lost, and its loss-policy is fence",
     "termination was requested": "somebody asked for that",
+    "fencing was requested": "somebody asked for that",  # the wording of Pacemaker 3
 }
 _TIED = "colocation with "
 

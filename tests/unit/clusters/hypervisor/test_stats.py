@@ -42,9 +42,12 @@ def test_in_its_first_second_a_job_knows_only_its_age() -> None:
 
 
 BACKUP = {**DURING, "operation": 9}
+SNAPSHOT_DELETION = {**DURING, "operation": 10}
 
 
-@pytest.mark.parametrize("values", [{}, {"type": 0}, {"type": 0, "data_total": 5}, BACKUP])
+@pytest.mark.parametrize(
+    "values", [{}, {"type": 0}, {"type": 0, "data_total": 5}, BACKUP, SNAPSHOT_DELETION]
+)
 def test_where_no_migration_runs_there_is_none(values: dict[str, object]) -> None:
     assert stats.job(values) is None
 
