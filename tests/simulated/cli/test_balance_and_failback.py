@@ -79,3 +79,12 @@ def test_balance_moves_a_vm_to_a_full_node_once_another_has_left_it(vmferry):
     assert ended.code == 0 and "make room for" in ended.err, ended.err
     assert "GiB needed" not in ended.err, ended.err
     assert "balanced well enough" in vmferry("balance", "--yes", on=backend).err
+
+
+def test_failback_advises_every_step_that_puts_the_node_back_in_service(vmferry):
+    backend = calm()
+    host = backend.world.state.hosts["charlie"]
+    host.standby = host.maintenance = True
+    backend.world.advance(5)
+    ended = vmferry("failback", "charlie", "--yes", on=backend)
+    assert "`vmferry maintenance charlie --end` and `vmferry unstandby charlie`" in ended.err

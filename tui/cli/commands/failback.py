@@ -8,7 +8,7 @@ from functools import partial
 import click
 
 from backends.analysis.states import node_state_text
-from backends.model.cluster import NodeState
+from backends.model.cluster import Node, NodeState
 from backends.model.errors import Refused
 from backends.model.text import some_of
 from backends.operations.states import require_node
@@ -49,8 +49,7 @@ async def _failback(node: str, cli: Invocation) -> None:
     require_node(cli.backend.cluster, node)
     await cli.prepare()
     if (known := require_node(cli.backend.cluster, node)).state is not NodeState.ONLINE:
-        fix = f"run `vmferry unstandby {shlex.quote(node)}` first" if known.standby else None
-        raise Refused(f"{node} is {node_state_text(known.state)}", fix=fix)
+        raise Refused(f"{node} is {node_state_text(known.state)}", fix=_advise_on_state(known))
     former = await find_former_vms(cli.context, node)
     if pending := list_pending(cli.context, former):
         cli.printer.print_text(f"waiting until Pacemaker is done with {some_of(pending)}")
@@ -65,3 +64,15 @@ async def _failback(node: str, cli: Invocation) -> None:
     has_run = await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)
     if has_run and former.doubt:
         cli.printer.print_text(former.describe_doubt())
+
+
+def _advise_on_state(node: Node) -> str | None:
+    """Name the commands after which the node can run VMs again."""
+    if node.state not in (NodeState.STANDBY, NodeState.MAINTENANCE):
+        return None
+    name, commands = shlex.quote(node.name), []
+    if node.maintenance:
+        commands.append(f"`vmferry maintenance {name} --end`")
+    if node.standby:
+        commands.append(f"`vmferry unstandby {name}`")
+    return f"run {' and '.join(commands)} first" if commands else None
