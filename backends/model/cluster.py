@@ -201,6 +201,8 @@ class Obstacle(msgspec.Struct, frozen=True):
     is_of_ticket: bool = False
     is_of_location: bool = False
     """Whether it follows from the site's location constraints."""
+    is_preference: bool = False
+    """Whether it holds only while a node that the VM prefers can run it."""
 
 
 class ConstraintKind(StrEnum):

@@ -184,8 +184,8 @@ def current_obstacles(
             wanted.setdefault(vm, set()).update(n for n, score in scores.items() if score >= 0)
         if not is_cli_constraint(name):
             exclusive = location.get("resource-discovery") == "exclusive"
-            for node, why in _why_not(name, scores, situations, exclusive=exclusive):
-                yield from ((vm, Obstacle(node, why, is_of_location=True)) for vm in vms)
+            for obstacle in _why_not(name, scores, situations, exclusive=exclusive):
+                yield from ((vm, obstacle) for vm in vms)
     if truth(configured.options.get("symmetric-cluster")) is False:
         why = "symmetric-cluster is false, and no constraint lets it run there"
         for vm in {name for names in members.values() for name in names}:
@@ -230,19 +230,18 @@ def read_restrictions(
 
 def _why_not(
     name: str, scores: Mapping[str, int], nodes: Collection[str], *, exclusive: bool
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[Obstacle]:
     homes = [node for node, score in scores.items() if score >= INFINITY]
     for node in nodes:
         score = scores.get(node)
         if score is not None and score <= -INFINITY:
-            yield node, f"{name} bans it from there"
+            yield Obstacle(node, f"{name} bans it from there", is_of_location=True)
         elif exclusive and score is None:
-            yield (
-                node,
-                f"{name} allows probes for it only on other nodes (resource-discovery)",
-            )
+            why = f"{name} allows probes for it only on other nodes (resource-discovery)"
+            yield Obstacle(node, why, is_of_location=True)
         elif homes and node not in homes:
-            yield node, f"{name} prefers it on {' or '.join(homes)} with INFINITY, as a move does"
+            why = f"{name} prefers it on {' or '.join(homes)} with INFINITY, as a move does"
+            yield Obstacle(node, why, is_of_location=True, is_preference=True)
 
 
 def _subjects(root: etree._Element, location: etree._Element) -> Iterator[str]:

@@ -8,8 +8,10 @@ from typing import Literal
 import msgspec
 import pytest
 
-from backends.model.commands import node_commands
-from support.cli.fixtures import Vmferry
+from backends.clusters.simulated import SimulatedBackend
+from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.commands import constraint_commands, node_commands
+from support.cli.fixtures import Ended, Vmferry
 from support.cli.scene import calm, on
 from support.cli.schema import (
     ActionSchema,
@@ -20,6 +22,8 @@ from support.cli.schema import (
 )
 from support.cli.terminal import on_terminal
 from support.workflow_helpers import outline, written, written_as_planned
+
+HOME = Constraint("cli-prefer-web1", "web1", "alpha", ConstraintKind.PREFER)
 
 
 class Leaving(Strict):
@@ -121,6 +125,42 @@ def test_allow_reboot_takes_them_along(vmferry: Vmferry) -> None:
     assert ended.code == 0, ended.err
     assert "bravo is in standby and empty: 2 moved live; mail restarted, as confirmed" in ended.err
     assert on(backend, "bravo") == set()
+
+
+def pair_with_a_ban() -> SimulatedBackend:
+    """web1 has its home on alpha, and is banned from the only other node."""
+    backend = SimulatedBackend(2, 3, 1, 100.0, "calm")
+    backend.world.execute(constraint_commands.add_constraint(HOME).argv)
+    backend.world.execute(constraint_commands.ban("web1", "bravo").argv)
+    return backend
+
+
+def test_the_advice_on_a_ban_empties_the_node_and_keeps_the_home(vmferry: Vmferry) -> None:
+    world = pair_with_a_ban().world
+
+    def run(*words: str) -> Ended:
+        again = SimulatedBackend(1, 0, 1, 100.0, "calm")
+        again.world = world
+        return vmferry(*words, "--yes", on=again)
+
+    advice = run("evacuate", "alpha").err.splitlines()[-1]
+    assert "--allow-reboot STOPS web1 until a node can run it again" in advice
+    assert run(*advice.split("`")[1].split()[1:]).code == 0
+    assert run("evacuate", "alpha").code == 0
+    assert (world.guest("web1").host, world.guest("web1").boots) == ("bravo", 1)
+    assert [each.id for each in world.cluster().vm("web1").constraints] == [HOME.id]
+
+
+def test_a_stopped_guest_is_not_called_restarted(vmferry: Vmferry) -> None:
+    ended = vmferry("evacuate", "alpha", "--yes", "--allow-reboot", on=pair_with_a_ban())
+    assert ended.err.splitlines()[-1].endswith("1 moved live; web1 is stopped, as confirmed")
+
+
+def test_a_rolling_reboot_offers_no_restart_for_a_banned_vm(vmferry: Vmferry) -> None:
+    ended = vmferry("rolling-reboot", "--dry-run", on=pair_with_a_ban())
+    said = ended.out + ended.err
+    assert "`vmferry ban web1 bravo --lift`" in said and "--shut-down web1 stops web1" in said
+    assert "--restart" not in said
 
 
 def test_by_standby_nothing_is_rebooted_unless_allowed(vmferry: Vmferry) -> None:

@@ -257,3 +257,10 @@ def test_yes_is_enough_if_only_a_bare_standby_would_overfill(vmferry: Vmferry) -
     crowd_bravo(backend, alpha=0, bravo=4)
     ended = vmferry("rolling-reboot", "charlie", "--yes", on=backend)
     assert ended.code == 0 and "OVERFILL" not in ended.err, ended.err
+
+
+def test_the_short_plan_says_where_vmferry_has_to_start_pacemaker(vmferry: Vmferry) -> None:
+    backend = SimulatedBackend(2, 3, 1, 100.0, "calm")
+    backend.world.state.hosts["bravo"].cluster_enabled = False
+    ended = vmferry("rolling-reboot", "--dry-run", on=backend)
+    assert "Pacemaker does not start at boot on bravo, so" in ended.out + ended.err

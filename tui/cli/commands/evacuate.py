@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from functools import partial
 
 import click
@@ -12,12 +13,14 @@ from backends.backend import Backend
 from backends.model.cluster import VM, NodeState, VMState
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.planning.proposal import Proposal
-from backends.operations.states import require_node
+from backends.operations.states import require_node, require_vm
 from backends.operations.workflows.evacuation.abandoned import find_left_behind, propose_revert
 from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
     EvacuationWay,
+    Outcome,
     describe_leftovers,
     list_vms_on,
 )
@@ -103,7 +106,7 @@ async def _evacuate(
             "interrupted: running migrations continue, but vmferry begins no other; "
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
-        require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal)),
+        require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal, way)),
     )
 
 
@@ -126,24 +129,59 @@ async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> N
     )
 
 
-def _advise(whole: Proposal[EvacuationPlan]) -> str:
-    """Name the commands or options that would empty the node."""
-    vms = list_vms_on(whole.plan.cluster, whole.plan.node)
-    if steps := [_advise_on_immovable(vm) for vm in vms if immovable_text(vm)]:
-        return f"{'; '.join(steps)}; then repeat the evacuation"
-    if not whole.stakes.overfilled:
-        return "--allow-reboot also moves what is left, with a restart"
-    options = "--allow-reboot --allow-overfill" if whole.stakes.stopped else "--allow-overfill"
-    return f"make room on the other nodes, or move what is left with {options}"
+def _advise(whole: Proposal[EvacuationPlan], way: EvacuationWay) -> str:
+    """Name the commands or options that would empty the node, and what they cost the guests."""
+    plan = whole.plan
+    staying = (e for e in plan.vms if e.fate(way) is Outcome.STAY and not e.overfills)
+    held = [_advise_on_staying(require_vm(plan.cluster, each.vm)) for each in staying]
+    sentences = []
+    if steps := [*held, *plan.list_advice(way)]:
+        restarted = plan.having(way, Outcome.REBOOT)
+        rest = f", which still has to restart {all_of(restarted)}" if restarted else ""
+        sentences.append(f"{'; '.join(steps)}; then repeat the evacuation{rest}")
+    if held:
+        return sentences[0]  # No option moves these.
+    if whole.refusal is not None:
+        sentences.append(f"the standby is refused, because {whole.refusal}")
+    elif whole.stakes.stopped or whole.stakes.overfilled:
+        sentences.append(_advise_on_options(whole, way))
+    return "; otherwise ".join(sentences) or "repeat the evacuation, and review its new plan"
 
 
-def _advise_on_immovable(vm: VM) -> str:
-    """Name the command after which Pacemaker can move this VM again."""
+def _advise_on_options(whole: Proposal[EvacuationPlan], way: EvacuationWay) -> str:
+    """Name the options that complete the evacuation as things are, and all that they accept."""
+    plan, stakes = whole.plan, whole.stakes
+    options, effects = [], []
+    if restarted := plan.having(way, Outcome.REBOOT):
+        effects.append(f"restarts {all_of(restarted)}")
+    if stopped := plan.having(way, Outcome.STOP):
+        them = "them" if stopped[1:] else "it"
+        effects.append(f"STOPS {all_of(stopped)} until a node can run {them} again")
+    if stakes.stopped:
+        options.append("--allow-reboot")
+    if stakes.losses:
+        options.append("--allow-state-loss")
+        effects += (f"accepts that {each.summary}" for each in stakes.losses)
+    if not stakes.overfilled:
+        return f"{' '.join(options)} {', and '.join(effects)}"
+    options.append("--allow-overfill")
+    effects.append(f"overfills {all_of(stakes.overfilled)}")
+    forced = f"{' '.join(options)}, which {', and '.join(effects)}"
+    return f"make room on the other nodes, or move what is left with {forced}"
+
+
+def _advise_on_staying(vm: VM) -> str:
+    """Name the command after which Pacemaker can move this VM again, or that says why it cannot."""
+    name = shlex.quote(vm.id)
     if vm.state is VMState.BLOCKED:
         verb = "abort" if failed_migration(vm) else "why"
-        return f"{vm.id} is blocked, see `vmferry {verb} {vm.id}`"
-    command = f"maintenance {vm.id} --end" if vm.maintenance else f"manage {vm.id}"
-    return f"{vm.id} is {immovable_text(vm)} until `vmferry {command}`"
+        return f"{vm.id} is blocked, see `vmferry {verb} {name}`"
+    if state := immovable_text(vm):
+        command = f"maintenance {name} --end" if vm.maintenance else f"manage {name}"
+        return f"{vm.id} is {state} until `vmferry {command}`"
+    if vm.failed:
+        return f"{vm.id} has failed, see `vmferry why {name}`"
+    return f"fix what `vmferry doctor --vm {name}` finds"
 
 
 def _require_standby(backend: Backend, plan: EvacuationPlan, fix: str) -> None:

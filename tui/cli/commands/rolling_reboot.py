@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 import click
@@ -123,7 +123,8 @@ class _RebootOptions(Struct, frozen=True):
     multiple=True,
     metavar=SEVERAL,
     shell_complete=lists_of_vms(),
-    help="If VM cannot migrate live: restart it elsewhere, and again when it returns.",
+    help="If VM cannot migrate live: restart it elsewhere, and again when it returns. "
+    "If no other node can run it, it is off until its node is back.",
 )
 @click.option(
     "--shut-down",
@@ -270,14 +271,23 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
         others = (vm for vms in plan.undecided.values() for vm in vms)
         plan = await make(replace(requested, restarted=(*requested.restarted, *others)))
     elif plan.undecided and not given.yes and not given.dry_run and can_ask():
-        plan = await make(await _decided(requested, plan.undecided))
+        plan = await make(await _decided(requested, plan))
     proposal = await propose_reboot(replace(cli.context, report=examination.report), plan)
-    if undecided := [vm for vms in plan.undecided.values() for vm in vms]:
-        vm = "VM" if undecided[1:] else undecided[0]
-        each = f" for each of {', '.join(undecided)}" if undecided[1:] else ""
-        hint = Remark(f"decide with --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
-        proposal = proposal.with_effects(hint)
+    proposal = proposal.with_effects(*_list_choices(plan))
     await _offer(cli, proposal)
+
+
+def _list_choices(plan: RollingRebootPlan) -> Iterator[Remark]:
+    """Name the options that decide on the VMs that cannot migrate live."""
+    undecided = (vm for vms in plan.undecided.values() for vm in vms)
+    if movable := [vm for vm in undecided if vm not in plan.stranded]:
+        vm = "VM" if movable[1:] else shlex.quote(movable[0])
+        each = f" for each of {', '.join(movable)}" if movable[1:] else ""
+        yield Remark(f"decide with --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
+    if plan.stranded:
+        option = shlex.join(("--shut-down", ",".join(plan.stranded)))
+        stops = f"{option} stops {all_of(plan.stranded)} for the reboot"
+        yield Remark(f"{stops}, since no other node can take over", Level.CAUTION)
 
 
 async def _plan(
@@ -314,17 +324,20 @@ def _decide_by_tags(
     return requested
 
 
-async def _decided(
-    requested: _RebootOptions, undecided: Mapping[str, Sequence[str]]
-) -> _RebootOptions:
+async def _decided(requested: _RebootOptions, plan: RollingRebootPlan) -> _RebootOptions:
     """Ask what becomes of each VM that cannot migrate live."""
-    for node, vms in undecided.items():
+    for node, vms in plan.undecided.items():
         for vm in vms:
+            can_restart = vm not in plan.stranded
+            question = f"No other node can run {vm}."
+            if can_restart:
+                question = (
+                    f"{vm} cannot migrate live. r: restart it elsewhere, and again when it returns;"
+                )
             given = await ask(
-                f"{vm} cannot migrate live. r: restart it elsewhere, and again when it returns; "
-                f"s: shut it down until {node} is back; Enter: leave {node} out: "
+                f"{question} s: shut it down until {node} is back; Enter: leave {node} out: "
             )
-            if given.lower() == "r":
+            if given.lower() == "r" and can_restart:
                 requested = replace(requested, restarted=(*requested.restarted, vm))
             elif given.lower() == "s":
                 requested = replace(requested, shut_down=(*requested.shut_down, vm))

@@ -30,6 +30,8 @@ from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
 from backends.model.resources import Resource
+from backends.model.text import some_of
+from backends.operations.workflows.evacuation.barriers import advise_on_barriers, describe_barriers
 
 
 class EvacuationWay(StrEnum):
@@ -81,6 +83,8 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether it stays because of the operator's edits."""
     loses_storage: bool = False
     """Whether it has to stay, and a standby would stop something that its guest uses."""
+    advice: str | None = None
+    """What would let another node run it, if a standby would stop it. It follows the VM's name."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
         """Return what happens to the VM in this way of evacuating."""
@@ -172,6 +176,14 @@ class EvacuationPlan(Struct, frozen=True):
     def interrupted(self, way: EvacuationWay) -> tuple[str, ...]:
         """Return the VMs whose guests this way of evacuating would stop or restart."""
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
+
+    def list_advice(self, way: EvacuationWay) -> tuple[str, ...]:
+        """Return the steps that would spare the guests that no other node can run."""
+        by_advice: dict[str, list[str]] = {}
+        for each in self.vms:
+            if each.advice and each.fate(way) is Outcome.STOP:
+                by_advice.setdefault(each.advice, []).append(each.vm)
+        return tuple(f"{some_of(vms)} {advice}" for advice, vms in by_advice.items())
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
         """Return the VMs that have to stay, and that a standby would move or harm."""
@@ -370,7 +382,7 @@ def _plan_vm(
 ) -> EvacuatedVM:
     """Return the plan's entry for one VM. `action`: what a standby would do to it. `target`: where
     a move would migrate it live."""
-    standby_target, loses_storage = None, False
+    standby_target, loses_storage, advice = None, False, None
     is_elsewhere = node not in (vm.node, *vm.nodes)
     if action is None:
         fate, why = Outcome.STAY, _why_left_in_place(vm)
@@ -380,7 +392,8 @@ def _plan_vm(
     elif (failure := why_migration_fails(cluster, action)) is not None:
         fate, why = _predict_failed_migration(vm, failure)
     elif action.kind is ActionKind.STOP:
-        fate, why = Outcome.STOP, _why_stopped(vm, node, action)
+        fate, why = Outcome.STOP, _why_stopped(cluster, vm, node, action)
+        advice = None if is_elsewhere else advise_on_barriers(cluster, vm, node)
     else:
         fate = _classify_action(action)
         why = vm.live_migration.reason or action.reason or "the scheduler gives no reason"
@@ -395,6 +408,7 @@ def _plan_vm(
         standby_target=standby_target,
         target=target,
         why=None if fate is Outcome.LIVE else why,
+        advice=advice,
         shutdown_limit_s=vm.shutdown_limit_s,
         clear=None if target is None else plan_clearing(cluster, vm, target, is_evacuated=True),
         alone=needs_own_batch(vm),
@@ -419,10 +433,10 @@ def _predict_failed_migration(vm: VM, failure: str) -> tuple[Outcome, str]:
     return Outcome.REBOOT, f"its migration would fail: {failure}"
 
 
-def _why_stopped(vm: VM, node: str, stop: Action) -> str:
+def _why_stopped(cluster: Cluster, vm: VM, node: str, stop: Action) -> str:
     """Return why a standby of `node` stops the VM instead of moving it."""
-    obstacles = dict.fromkeys(each.reason for each in vm.obstacles if each.node != node)
-    return "; ".join(obstacles) or stop.reason or "no node can run it"
+    barriers = describe_barriers(cluster, vm, node) if node in (vm.node, *vm.nodes) else ""
+    return barriers or stop.reason or "no node can run it"
 
 
 def _classify_action(action: Action) -> Outcome:

@@ -297,6 +297,8 @@ def _list_effects(
         unless = f"unless you confirm the stop of {some_of(stopped)}"
         when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
         yield Remark(f"{node} is not put into standby {when}", Level.CAUTION)
+    for advice in plan.list_advice(way):
+        yield Remark(advice, Level.CAUTION)
     if plan.pins:
         until = "meanwhile" if is_whole else f"until {node} is fully evacuated"
         yield Remark(f"constraints keep {some_of([*plan.pins])} in place {until}")

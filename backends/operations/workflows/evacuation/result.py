@@ -96,7 +96,9 @@ class _Tally:
     moved: list[str] = field(default_factory=list)
     """The VMs that have migrated live."""
     restarted: list[str] = field(default_factory=list)
-    """The VMs that were restarted or stopped with the operator's consent."""
+    """The VMs that were restarted with the operator's consent."""
+    stopped: list[str] = field(default_factory=list)
+    """The VMs that run nowhere now, with the operator's consent."""
     disabled: list[str] = field(default_factory=list)
     """The VMs that somebody else has stopped."""
     problems: list[str] = field(default_factory=list)
@@ -123,17 +125,19 @@ class _Tally:
         if vm.is_disabled:
             self.disabled.append(vm.id)
         elif evacuee.reboot:
-            self.restarted.append(f"{vm.id} {state_text(vm)}")
+            self.stopped.append(f"{vm.id} {state_text(vm)}")
         else:
             self.problems.append(f"{vm.id} {state_text(vm)}")
 
     def describe_success(self) -> str:
         """Say how many VMs have migrated, and which were restarted or stopped."""
         results = []
-        if self.moved or not self.restarted:
+        if self.moved or not (self.restarted or self.stopped):
             results.append(f"{len(self.moved)} moved live")
         if self.restarted:
             results.append(f"{', '.join(self.restarted)} restarted, as confirmed")
+        if self.stopped:
+            results.append(f"{', '.join(self.stopped)}, as confirmed")
         if self.disabled:
             results.append(f"{', '.join(self.disabled)} stopped by somebody else")
         return "; ".join(results)

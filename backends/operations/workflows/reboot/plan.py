@@ -84,6 +84,10 @@ class RollingRebootPlan(Struct, frozen=True):
     """The VMs that keep a node from being emptied, and those of that node with a chosen target."""
     unchecked: tuple[str, ...] = ()
     """What nobody can tell about the storage of the empty node that is rebooted next."""
+    stranded: tuple[str, ...] = ()
+    """The `undecided` VMs that no other node can run, so that a restart is no choice for them."""
+    advice: tuple[str, ...] = ()
+    """The steps after which another node can run those."""
 
     @property
     def stopped(self) -> tuple[str, ...]:

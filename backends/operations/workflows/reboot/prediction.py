@@ -26,6 +26,7 @@ from backends.operations.sending.marks import new_mark
 from backends.operations.states import require_node
 from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
+    Outcome,
     describe_strays,
     list_vms_on,
 )
@@ -150,6 +151,8 @@ class _TurnPlanner:
         self._left_out: dict[str, str] = {}
         self._undecided: dict[str, tuple[str, ...]] = {}
         self._staying: list[Row] = []
+        self._stranded: list[str] = []
+        self._advice: list[str] = []
 
     async def add_node(self, node: str) -> None:
         """Plan the evacuation and reboot of this node, or note why it is left out."""
@@ -184,6 +187,9 @@ class _TurnPlanner:
         decided = (*reboot.restarted, *reboot.shut_down)
         if undecided := tuple(vm for vm in stopped if vm not in decided):
             self._undecided[node] = undecided
+        still_open = without_vms(evacuation, decided)
+        self._stranded += still_open.having(WAY, Outcome.STOP)
+        self._advice += still_open.list_advice(WAY)
 
         rest = without_vms(evacuation, [vm for vm in stopped if vm in reboot.shut_down])
         if (why := why_left_out(rest, reboot.restarted)) is not None:
@@ -212,6 +218,8 @@ class _TurnPlanner:
             turns=tuple(self._turns),
             left_out=self._left_out,
             undecided=self._undecided,
+            stranded=tuple(self._stranded),
+            advice=tuple(self._advice),
             problems=(*self._found.problems, *warnings),
             marks=tuple(node_commands.mark_for_reboot(node, reboot.mark) for node in reboot.nodes),
             own_node_warnings=warn_of_own_reboot(own, reboot, reboot.nodes),

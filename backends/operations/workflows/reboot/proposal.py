@@ -84,12 +84,14 @@ async def propose_reboot(
 
     draft = _draft_turns(context, plan, carry_out)
     summary = Remark(_make_headline(context.backend.cluster, plan), Level.CAUTION)
+    advice = (Remark(each, Level.CAUTION) for each in plan.advice)
+    ignored = _list_ignored_targets(context, plan)
     draft = replace(
         draft,
         table=replace(draft.table, editable=Editable.ALL),
         briefing=replace(
             draft.briefing,
-            effects=(summary, *_list_ignored_targets(context, plan), *draft.briefing.effects),
+            effects=(summary, *ignored, *draft.briefing.effects, *advice),
             warnings=(*draft.briefing.warnings, *_summarize_problems(plan.problems)),
             risks=(*draft.briefing.risks, *(each.text for each in _find_folded(plan.problems))),
         ),
@@ -428,9 +430,15 @@ def _list_net_moves(turn: Turn) -> Iterator[Action]:
 
 
 def _describe_turns(plan: RollingRebootPlan) -> Iterator[Remark]:
-    """Yield what happens on each empty node, and which other resources stop there."""
+    """Yield what happens on each empty node, where vmferry has to start Pacemaker, and which other
+    resources stop."""
     if plan.turns:
         yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
+    nodes = [*(turn.node for turn in plan.turns), *plan.later]
+    if disabled := [node for node in nodes if plan.reboot.command and plan.reboot.starts_on(node)]:
+        yield Remark(
+            f"Pacemaker does not start at boot on {all_of(disabled)}, so vmferry starts it"
+        )
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
         yield Remark(f"also stopped on each node while it is in standby: {', '.join(others)}")
