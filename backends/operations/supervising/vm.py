@@ -436,7 +436,7 @@ class SupervisedVM:
         if is_move:
             self._record_failure(error, is_claimed=True)
             self.end_claim(MoveOutcome.BLOCKED)
-        elif has_retried and now and now.nodes == (failed.target,) and not now.maintenance:
+        elif has_retried and now and _has_migrated(vm, now, failed.target):
             self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
         else:
             self.recoveries += 1
@@ -477,3 +477,11 @@ class SupervisedVM:
             self._outcome = replace(self._outcome, result=result)
             if result is not None and not is_move:
                 run.say(Stage.DONE, str(result), result=result)
+
+
+def _has_migrated(before: VM, now: VM, target: str | None) -> bool:
+    """Return whether the history proves that the guest has come to the target live since `before`,
+    and Pacemaker manages it there."""
+    if now.maintenance or target is None:
+        return False
+    return outcome_so_far(calls(before), now, target, in_flight=False) is MoveOutcome.MOVED

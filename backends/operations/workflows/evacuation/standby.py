@@ -120,7 +120,17 @@ async def follow_departures(run: Run, intent: EvacuationIntent) -> list[Outcome]
     if all(each.end is not MoveOutcome.IGNORED for each in outcomes):
         await run.until(is_empty, within_s=IDLE_S, idle=True)
     await run.supervisor.wait_for_rescues()
-    return outcomes
+    return [_update_outcome(run.cluster, intent, each) for each in outcomes]
+
+
+def _update_outcome(cluster: Cluster, intent: EvacuationIntent, outcome: Outcome) -> Outcome:
+    """Return the outcome as a restart, if the VM's migration had not succeeded and its guest has
+    been started since."""
+    vm = cluster.vm(outcome.vm)
+    before = next(each.calls for each in intent.evacuees if each.vm == outcome.vm)
+    if vm is not None and outcome.end is not MoveOutcome.MOVED and was_started(before, vm):
+        return replace(outcome, end=MoveOutcome.REBOOTED)
+    return outcome
 
 
 def _make_claim(intent: EvacuationIntent, evacuee: Evacuee) -> Claim:
