@@ -1,19 +1,24 @@
 """Choose the location constraints that a rescue removes. Pure.
 
-If a VM was moved with its whole group, the constraint belongs to the group.
+If a VM was moved with its whole group, the constraint belongs to the group. Without a confirmed
+plan, a rescue removes no preference of the site. It pins the VM to its node instead.
 """
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator
 
-from backends.analysis.constraints import clearing_only, clearing_own
+from backends.analysis.constraints import attracts, clearing_only, clearing_own, find_preference
 from backends.analysis.moves.outcome import is_wanted_elsewhere
+from backends.analysis.op_history import runs_on_after_failure
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.commands import constraint_commands
 from backends.model.plan import Command
 from backends.model.record import TURN, Record
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.mode import RescueMode
 
@@ -38,13 +43,45 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the CIB edits that remove location constraints before the VM is probed."""
+    vm = require_vm(cluster, intent.vm)
+    if _depends_on_arrival(intent, cluster):
+        return []
+    has_arrived = runs_on_after_failure(vm) == intent.target
+    if has_arrived and intent.shown is None and _is_evacuated(cluster, vm):
+        return []  # It could return without its constraint, which the evacuation removes.
+    return _list_move_clearing(intent, cluster)
+
+
+def list_late_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the CIB edits that had to wait until the probe has shown where the guest runs."""
+    vm = require_vm(cluster, intent.vm)
+    if not _depends_on_arrival(intent, cluster):
+        return _list_suspension(intent, cluster)
+    if vm.node != intent.target:
+        return _list_move_clearing(replace(intent, earlier=()), cluster)
+    return [] if _is_evacuated(cluster, vm) else _list_move_clearing(intent, cluster)
+
+
+def _depends_on_arrival(intent: RescueIntent, cluster: Cluster) -> bool:
+    """Return whether this is a guard whose edits depend on where the copy ends. What stood in the
+    way of a move goes only if the VM arrives, and the constraint of an evacuation only if not."""
+    if intent.kind != RescueMode.GUARD:
+        return False
+    return bool(intent.earlier) or _is_evacuated(cluster, require_vm(cluster, intent.vm))
+
+
+def _is_evacuated(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM has the location constraint of an evacuation."""
+    return any(r.resource == vm.id and r.evacuates and r.prefers for r in cluster.records)
+
+
+def _list_move_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     """Return the CIB edits that remove the location constraints of the VM's move. For an abort,
     include those of the VMs whose move takes this one along."""
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
-    if intent.kind == RescueMode.GUARD and _is_evacuated(cluster, vm):
-        return []  # Its own preference would take it back. The evacuation restores that.
     edits = _list_clearing_of(cluster, intent, vm, intent.target)
     if intent.kind == RescueMode.ABORT:
         for leader, target in _list_leaders(cluster, vm.id):
@@ -52,18 +89,73 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     return edits
 
 
-def _is_evacuated(cluster: Cluster, vm: VM) -> bool:
-    """Return whether the VM has reached the target of an evacuation that has displaced its
-    preference, and is on no other node."""
-    moves = (each for each in cluster.records if each.resource == vm.id and each.evacuates)
-    return any(each.displaced and vm.nodes == (each.prefers,) for each in moves)
+def _list_suspension(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the pin that keeps Pacemaker from repeating a migration to the home of the VM or its
+    group. It displaces the VM's preference. It ties with the group's, so that the VM stays."""
+    vm = require_vm(cluster, intent.vm)
+    node = runs_on_after_failure(vm) or vm.node
+    if intent.kind == RescueMode.GUARD or node is None or node == intent.target:
+        return []
+    if is_wanted_elsewhere(vm, intent.target):
+        return []  # The pin is there already, or somebody has moved the VM.
+    for owner in (vm, _as_group(vm)):
+        home = _find_home(cluster, intent, owner)
+        if home is not None and attracts(cluster, home):
+            return [suspend_preference(vm.id, node, home)]
+    return []
+
+
+def suspend_preference(vm: str, node: str, preference: Constraint) -> Command:
+    """Return the pin that keeps a VM on its node. `vmferry clear` puts the preference in force
+    again."""
+    purpose = f"suspend {preference.id} until `vmferry clear {shlex.quote(vm)}`"
+    return replace(constraint_commands.pin({vm: node}), purpose=purpose)
+
+
+def _find_home(cluster: Cluster, intent: RescueIntent, owner: VM) -> Constraint | None:
+    """Return the site's own preference of a VM or group for the migration's target, if this rescue
+    has no plan that lets it remove that."""
+    if intent.shown is not None or intent.earlier is None:
+        return None
+    own = find_preference(cluster, owner)
+    if own is None or own.node != intent.target or own in intent.earlier:
+        return None
+    return own if own in owner.constraints else None
+
+
+def _as_group(vm: VM) -> VM:
+    """Return the VM's resource group in the form that the functions for constraints take."""
+    return replace(vm, id=vm.group or "", constraints=vm.group_constraints)
+
+
+def list_site_constraints(cluster: Cluster, name: str) -> list[Constraint]:
+    """Return the bans and preferences of a VM and its group, without those of recorded moves."""
+    vm = require_vm(cluster, name)
+    found = []
+    for owner in (vm, _as_group(vm)):
+        found += [each for each in owner.constraints if each.kind is ConstraintKind.BAN]
+        if (preference := find_preference(cluster, owner)) is not None:
+            found.append(preference)
+    return found
+
+
+def describe_removed(before: Iterable[Constraint], cluster: Cluster, name: str) -> str:
+    """Return a clause that names those of the VM's earlier constraints that are gone, or else an
+    empty string."""
+    left = {each.id for each in list_site_constraints(cluster, name)}
+    gone = [each.id for each in before if each.id not in left]
+    if not gone:
+        return ""
+    return f"; {all_of(gone)} {'was' if len(gone) == 1 else 'were'} removed"
 
 
 def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     """Return the CIB edits that remove a move's location constraints from the VM's resource
     group."""
-    vm = require_vm(cluster, intent.vm)
-    group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
+    group = _as_group(require_vm(cluster, intent.vm))
+    is_unplanned_guard = intent.kind == RescueMode.GUARD and intent.shown is None
+    if is_unplanned_guard and find_preference(cluster, group) in group.constraints:
+        return []  # No move has set it.
     return _list_clearing_of(cluster, intent, group, intent.target)
 
 
@@ -72,9 +164,11 @@ def _list_clearing_of(
 ) -> list[Command]:
     """Return the CIB edits that remove one VM's location constraints: those that the confirmed plan
     has shown, or without a plan those that caused its migration."""
-    if intent.shown is None:
-        return clearing_own(cluster, vm, target, intent.earlier or ())
-    return clearing_only(cluster, vm, intent.shown)
+    if intent.shown is not None:
+        return clearing_only(cluster, vm, intent.shown)
+    if intent.kind != RescueMode.GUARD and _find_home(cluster, intent, vm) is not None:
+        return clearing_only(cluster, vm, intent.earlier or ())
+    return clearing_own(cluster, vm, target, intent.earlier or ())
 
 
 def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:

@@ -23,10 +23,11 @@ async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[]
     """Put a migrating VM into maintenance mode, let the migration end, reprobe the VM, and let
     Pacemaker manage it again.
 
-    Its location constraints stay unless a move or an evacuation awaits it (`claim`). Raises
-    `WorkflowFailed` and `NotPermitted`.
+    Its location constraints stay unless a move awaits it (`claim`). Raises `WorkflowFailed` and
+    `NotPermitted`.
     """
-    intent = replace(make_intent(run.cluster, vm, RescueMode.GUARD), keep=claim is None)
+    is_move = claim is not None and claim.is_move
+    intent = replace(make_intent(run.cluster, vm, RescueMode.GUARD), keep=not is_move)
     if claim is not None:
         others = tuple(name for name in claim.confirmed if name != vm.id)
         intent = replace(

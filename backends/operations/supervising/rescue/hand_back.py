@@ -219,8 +219,9 @@ def _is_blocked(vm: VM) -> bool:
     return vm.state is VMState.BLOCKED and not vm.maintenance and not is_pending(vm)
 
 
-def report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
-    """Close the entry, and say where the VM is. Raises `WorkflowFailed` if its guest stopped."""
+def report_result(run: Run, intent: RescueIntent, found: VM, now: VM, removed: str = "") -> None:
+    """Close the entry, and say where the VM is. `removed`: a clause about the constraints that are
+    gone. Raises `WorkflowFailed` if its guest stopped."""
     vm = intent.vm
     if _is_blocked(now):
         run.entry.close("blocked again")
@@ -231,6 +232,7 @@ def report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
     else:
         _require_guest_survived(run, intent, found, now)
         text = _describe_place(intent, found, now)
+    text += removed
     if now.maintenance:
         why = "It was in maintenance mode before, and stays"
         if now.own_maintenance != intent.maintenance:

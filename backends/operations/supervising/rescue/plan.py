@@ -26,6 +26,7 @@ from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.constraints import (
     list_clearing,
     list_group_clearing,
+    list_late_clearing,
     list_removable,
 )
 from backends.operations.supervising.rescue.hand_back import (
@@ -74,22 +75,26 @@ def make_intent(cluster: Cluster, vm: VM, mode: RescueMode) -> RescueIntent:
 
 
 def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
-    """Return the constraints that an automatic rescue may remove: the preference for the target,
-    and a ban from the source if this operation has set it. If the guest has reached the target of
+    """Return the constraints that an automatic rescue may remove: the preference for the target and
+    a ban from the source, if this operation has set them. If the guest has reached the target of
     this operation's move, also those that stood in its way."""
     intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
 
+    intents = (entry.intent for entry in run.entries)
+    moves = [each for each in intents if isinstance(each, MoveIntent) and each.vm == vm.id]
+
     def is_cause(each: Constraint) -> bool:
         if each.kind is ConstraintKind.PREFER:
-            return each.node == intent.target
+            is_moved = each.vm == vm.id and (bool(moves) or vm.id in run.safeguards.moved)
+            is_own = is_moved or run.has_sent(constraint_commands.add_constraint(each))
+            return is_own and each.node == intent.target
         return each.node == intent.source and run.has_sent(
             constraint_commands.ban(each.vm, each.node or "")
         )
 
     causes = [*filter(is_cause, (*vm.constraints, *vm.group_constraints))]
-    for move in (entry.intent for entry in run.entries):
-        if isinstance(move, MoveIntent) and move.vm == vm.id:
-            causes += move.removed if runs_on_after_failure(vm) == move.target else ()
+    for move in moves:
+        causes += move.removed if runs_on_after_failure(vm) == move.target else ()
     return tuple(causes)
 
 
@@ -112,6 +117,7 @@ def list_rescue_commands(
         *skip_due_stops(cluster),
         *list_clearing(intent, cluster),
         *list_probe_commands(cluster, vm),
+        *list_late_clearing(intent, cluster),
     )
     return (
         resource_commands.hold(vm.id, vm.id),

@@ -24,6 +24,11 @@ from backends.operations.progress import Progress, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import is_calm, require_node, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.constraints import (
+    describe_removed,
+    list_site_constraints,
+    suspend_preference,
+)
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.rescue.plan import list_causes, list_rescue_commands
@@ -58,6 +63,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
     died = await has_died(backend, vm)
+    constraints = list_site_constraints(backend.cluster, vm.id)
     is_anchored = False
 
     async def hand_back() -> None:
@@ -93,10 +99,12 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             )
         if died:
             what = f"{what}, and its guest has died"
+        what += describe_removed(constraints, backend.cluster, vm.id)
         return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why)
     now = require_vm(backend.cluster, vm.id)
     if blocking_migration(now) is not None:
         return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
+    what += describe_removed(constraints, backend.cluster, vm.id)
     return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
 
 
@@ -115,10 +123,6 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     Return `None` if the VM stays anyway, or must migrate again with a VM that it is tied to.
     """
     backend, cluster, source = run.backend, run.cluster, failed.node
-    if failed.target is not None and _was_going_home(run, vm, failed.target):
-        # The recovery would delete the VM's own preference. A record keeps one that is displaced.
-        purpose = f"suspend its preference for {failed.target} until `vmferry clear {vm.id}`"
-        return replace(constraint_commands.pin({vm.id: source}), purpose=purpose)
     recovery = list_rescue_commands(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 
     def leaves(action: Action) -> bool:
@@ -128,8 +132,7 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     retractions = list(_list_retractions(run, vm.id, source))
     if not planned:
         return next(iter(retractions), None)
-    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
-    for anchor in (*retractions, edit_marks.permanent(constraint_commands.add_constraint(pin))):
+    for anchor in (*retractions, _make_pin(cluster, vm, source)):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
@@ -138,13 +141,12 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
 
 
-def _was_going_home(run: Run, vm: VM, target: str) -> bool:
-    """Return whether the VM's own preference has caused its migration, since this operation has
-    ended the target's standby."""
-    own = find_preference(run.cluster, vm)
-    if own is None or own.node != target or own not in vm.constraints:
-        return False
-    return run.has_sent(node_commands.delete_standby(target))
+def _make_pin(cluster: Cluster, vm: VM, node: str) -> Command:
+    """Return the edit that makes the VM prefer its node, without losing its own preference."""
+    if (own := find_preference(cluster, vm)) is not None:
+        return suspend_preference(vm.id, node, own)
+    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
+    return edit_marks.permanent(constraint_commands.add_constraint(pin))
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:

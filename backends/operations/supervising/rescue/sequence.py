@@ -16,7 +16,7 @@ from backends.analysis.op_history import runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model.cluster import VM, Cluster, Fencing
+from backends.model.cluster import VM, Cluster, Constraint, Fencing
 from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
@@ -27,13 +27,16 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.replace import replace
-from backends.operations.progress import Stage
+from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.absence import list_past_fencings
 from backends.operations.supervising.rescue.constraints import (
+    describe_removed,
     list_clearing,
+    list_late_clearing,
+    list_site_constraints,
 )
 from backends.operations.supervising.rescue.hand_back import (
     find_guard,
@@ -129,11 +132,12 @@ async def _take_steps(
         await run.until(
             lambda now: not require_vm(now, name).maintenance, within_s=GIVEN_BACK_WITHIN_S
         )
+    constraints = list_site_constraints(run.cluster, name)
     try:
         await finish_arrivals(run)
         require_guard = partial(require_maintenance, run.backend, name)
         await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=require_guard)
-        await _probe_and_release(run, intent, fenced_before, ended)
+        await _probe_and_release(run, intent, fenced_before, ended, constraints)
     except MaintenanceEnded:
         await report_ended_maintenance(run, intent)
 
@@ -182,11 +186,16 @@ async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
 
 
 async def _probe_and_release(
-    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], ended: VM
+    run: Run,
+    intent: RescueIntent,
+    fenced_before: Collection[Fencing],
+    ended: VM,
+    constraints: Collection[Constraint],
 ) -> None:
     """Reprobe the VM, take it and its dependents out of maintenance mode, and report the result.
 
-    `ended`: the VM at the end of its migration. Raises `WorkflowFailed` and `MaintenanceEnded`.
+    `ended`: the VM at the end of its migration. `constraints`: those that the site had for it then.
+    Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
     probing = _PROBING.setdefault(run.backend, asyncio.Lock())
     async with probing:
@@ -195,6 +204,7 @@ async def _probe_and_release(
         await locate_guest(run, intent, fenced_before, aborts_job=aborts_job)
         found = require_vm(run.cluster, intent.vm)
         await locate_bystanders(run, intent, fenced_before)
+        await _clear_after_probe(run, intent)
         # What must run with the VM follows it first: while held, it would attract the VM.
         await end_holds(run, intent)
         is_holding = bool(list_remaining_holds(run))  # later holds are for the next migration
@@ -206,7 +216,20 @@ async def _probe_and_release(
         async with probing:
             await end_holds(run, intent)
         require_no_holds(run, intent)
-    report_result(run, intent, found, now)
+    report_result(run, intent, found, now, describe_removed(constraints, run.cluster, intent.vm))
+
+
+async def _clear_after_probe(run: Run, intent: RescueIntent) -> None:
+    """Change the location constraints that depend on where the guest runs."""
+    edits = list_late_clearing(intent, run.cluster)
+    if not edits:
+        return
+    require_guard = partial(require_maintenance, run.backend, intent.vm)
+    await run.after_copy(partial(list_late_clearing, intent), Stage.CLEARING, check=require_guard)
+    if intent.kind != RescueMode.GUARD:
+        node = require_vm(run.cluster, intent.vm).node
+        kept = f"to keep {intent.vm} on {node}, vmferry had to {edits[0].purpose}"
+        run.report(note(intent.vm, kept))
 
 
 def _is_target_leaving(cluster: Cluster, vm: str) -> bool:

@@ -11,6 +11,7 @@ from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguards
 from backends.operations.checks.turns import Companions
 from backends.operations.outcome import Claim
+from backends.operations.progress import Stage
 from backends.operations.supervising.rescue import guard, recovery
 from backends.operations.supervising.rescue.plan import list_causes
 from support.operations.rescues import (
@@ -27,7 +28,7 @@ from support.operations.rescues import (
     raising,
     web1,
 )
-from support.operations.scripted import ABORT_JOB, COPY_JOB, HOLD, PROBE, RELEASE
+from support.operations.scripted import ABORT_JOB, COPY_JOB, HELD, HOLD, PROBE, RELEASE, probed
 from support.operations.states import (
     FAILED_COPY,
     HEALTHY,
@@ -37,8 +38,10 @@ from support.operations.states import (
     STANDBY,
     START,
     UNCLEAN,
+    hold,
     migrating,
     with_node,
+    with_records,
     with_vm,
 )
 
@@ -71,7 +74,8 @@ async def test_only_a_protected_copy_is_aborted_without_a_guard(
 @pytest.mark.parametrize(
     ("constraint", "sent", "is_removed"),
     [
-        (PREFER, [], True),
+        (PREFER, [], False),
+        (PREFER, [constraint_commands.add_constraint(PREFER)], True),
         (replace(PREFER, node="charlie"), [], False),
         (BAN, [], False),
         (BAN, [constraint_commands.ban("web1", "alpha")], True),
@@ -177,7 +181,6 @@ async def test_vm_is_not_pinned_to_a_source_that_its_guest_has_left(backend, run
     [
         (with_node(FAILED, "alpha", **STANDBY), node_commands.standby("alpha", on=True)),
         (with_vm(FAILED, constraints=(BAN,)), constraint_commands.ban("web1", "alpha")),
-        (with_vm(FAILED, constraints=(PREFER,)), node_commands.delete_standby("bravo")),
     ],
 )
 async def test_recovery_counters_only_what_its_own_operation_has_caused(
@@ -187,6 +190,56 @@ async def test_recovery_counters_only_what_its_own_operation_has_caused(
     await recovery.recover(run, web1(backend), FAILED_COPY)
     before_the_guard = backend.sent[: backend.sent.index(HOLD)]
     assert any(each != cause for each in before_the_guard) is is_own
+
+
+GROUP_HOME = replace(PREFER, id="cli-prefer-shop", vm="shop")
+
+
+@pytest.mark.parametrize(
+    "home",
+    [
+        {"constraints": (PREFER,)},
+        {"constraints": (replace(PREFER, expires="2099-01-01 00:00:00Z"),)},
+        {"group": "shop", "group_constraints": (GROUP_HOME,)},
+    ],
+    ids=["own", "with a lifetime", "of the group"],
+)
+async def test_recovery_suspends_a_home_instead_of_removing_it(backend, run, home):
+    backend.cluster = with_vm(FAILED, **home)
+    backend.predict = lambda new: [] if is_pinned([*backend.sent, *new]) else [MIGRATE]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    pin = constraint_commands.pin({"web1": "alpha"})
+    assert [*map(str, backend.sent)] == [*map(str, (HOLD, PROBE, pin, RELEASE))]
+    assert not backend.sent[2].edit.lasts
+
+
+async def test_pin_of_a_recovery_only_displaces_a_preference_for_another_node(backend, run):
+    backend.cluster = with_vm(FAILED, constraints=(replace(PREFER, node="charlie"),))
+    backend.predict = lambda new: [] if is_pinned([*backend.sent, *new]) else [MIGRATE]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert is_pinned(backend.sent[:1]) and not backend.sent[0].edit.lasts
+
+
+async def test_guard_keeps_the_home_of_the_group(backend, run):
+    backend.cluster = with_vm(FAILED, group="shop", group_constraints=(GROUP_HOME,))
+    backend.predict = lambda new: [] if "shop" in str(new) else [MIGRATE]
+    await guard.guard_copy(run, web1(backend), None, lambda: None)
+    assert backend.sent == [HOLD, PROBE, RELEASE]
+
+
+@pytest.mark.parametrize("node", ["alpha", "bravo"])
+async def test_guard_keeps_the_constraint_of_an_evacuated_vm_if_it_arrives(backend, run, node):
+    """Until the probe, Pacemaker has the VM on both nodes, as after the loss of the DC."""
+    moved = replace(hold("web1", "web1"), settings=(), prefers="bravo", evacuates="alpha")
+    backend.cluster = with_records(with_vm(FAILED, constraints=(PREFER,)), moved)
+    backend.after(HOLD, partial(with_vm, **HELD))
+    backend.after(PROBE, probed(node))
+    run.entry.note(Stage.GUARDING, "guarding")
+    trip = {"vm": "web1", "source": "alpha", "target": "bravo", "calls": (), "removed": ()}
+    claim = Claim(**trip, confirmed=(), judge=None, is_move=True)
+    await guard.guard_copy(run, web1(backend), claim, lambda: None)
+    clearing = [constraint_commands.clear_move("web1", "bravo")] if node == "alpha" else []
+    assert [*map(str, backend.sent)] == [*map(str, (HOLD, PROBE, *clearing, RELEASE))]
 
 
 @pytest.mark.parametrize("action", [MIGRATE_DB, replace(START, target="alpha")], ids=str)
