@@ -87,10 +87,14 @@ def deliberate_bans(vm: VM) -> dict[str, Constraint]:
     }
 
 
+def list_bans(vm: VM, node: str) -> list[Constraint]:
+    """Return the VM's bans from this node, including one that has expired."""
+    return [c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == node]
+
+
 def find_ban(cluster: Cluster, vm: VM, node: str) -> Constraint | None:
     """Return the VM's ban from this node, unless it has none or that has expired."""
-    bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == node)
-    return next((each for each in bans if is_in_force(cluster, each)), None)
+    return next((each for each in list_bans(vm, node) if is_in_force(cluster, each)), None)
 
 
 def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
@@ -132,7 +136,7 @@ def ids_kept_by_moves(
 def removed_by_move(cluster: Cluster, vm: VM, target: str) -> tuple[Constraint, ...]:
     """The constraints that stand in the way of a move: a ban from the target, and a preference
     that would take the VM away from there."""
-    removed = [c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == target]
+    removed = list_bans(vm, target)
     own = find_preference(cluster, vm)
     if own is not None and own.node != target and attracts(cluster, own):
         removed.append(own)

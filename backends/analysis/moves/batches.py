@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.analysis.constraints import find_preference, plan_clearing
+from backends.analysis.constraints import find_preference, list_bans, plan_clearing
+from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.op_history import ran_on_before
-from backends.model.cluster import VM, Cluster, ConstraintKind
-from backends.model.commands import constraint_commands, history_commands
+from backends.model.cluster import VM, Cluster
+from backends.model.commands import constraint_commands, edit_marks, history_commands
 from backends.model.plan import Action, ActionKind, Command
 
 AT_ONCE = 2
@@ -30,8 +31,8 @@ def needs_own_batch(vm: VM) -> bool:
 
 
 def lifts_ban(vm: VM, target: str) -> bool:
-    """Whether the move must have a write of its own, because one with several lifts no bans."""
-    return any(c.kind is ConstraintKind.BAN and c.node == target for c in vm.constraints)
+    """Whether the move removes a ban. It then shares no write with independent moves."""
+    return bool(list_bans(vm, target))
 
 
 def batches(
@@ -53,6 +54,31 @@ def batches(
         yield wave
 
 
+def group_into_writes(
+    cluster: Cluster, trips: Mapping[str, Trip], alone: Collection[str], limit: int
+) -> Iterator[tuple[str, ...]]:
+    """Like `batches`, but VMs that can only move together form a group, whatever the limit."""
+    targets = {vm: target for vm, (_, target) in trips.items()}
+    moves = {vms[0]: vms for vms in list_joint_moves(cluster, targets)}
+    tied = [first for first, vms in moves.items() if len(vms) > 1]
+    for batch in batches({first: trips[first] for first in moves}, {*alone, *tied}, limit):
+        yield tuple(vm for first in batch for vm in moves[first])
+
+
+def list_move_edits(
+    cluster: Cluster, targets: Mapping[str, str], *, keep: bool = False
+) -> tuple[Command, ...]:
+    """The edits of the one write that moves these VMs. `keep`: leave their constraints in place."""
+    move = constraint_commands.moves(targets, keep=keep)
+    if len(targets) == 1:
+        return (move,)  # That lifts a ban by itself.
+    lifts = []
+    for vm in filter(None, map(cluster.vm, targets)):
+        bans = list_bans(vm, targets[vm.id])
+        lifts += [constraint_commands.delete_constraint(ban.id) for ban in bans]
+    return edit_marks.together("move", (move, *lifts)) if lifts else (move,)
+
+
 def move_commands(
     cluster: Cluster,
     places: Mapping[str, str],
@@ -66,12 +92,12 @@ def move_commands(
     trips = {name: (vm.node or places[name], places[name]) for name, vm in vms.items()}
     apart = {name for name, vm in vms.items() if needs_own_batch(vm) or lifts_ban(vm, places[name])}
     commands = []
-    for wave in batches(trips, {*alone, *apart}, at_once(cluster)):
+    for wave in group_into_writes(cluster, trips, {*alone, *apart}, at_once(cluster)):
         targets = {name: places[name] for name in wave}
         for name, target in targets.items():
             if ran_on_before(vms[name], target):
                 commands.append(history_commands.clear_node_history(name, target))
-        commands.append(constraint_commands.moves(targets, keep=keep))
+        commands += list_move_edits(cluster, targets, keep=keep)
         for name, target in targets.items():
             if not keep:
                 commands.append(plan_clearing(cluster, vms[name], target))

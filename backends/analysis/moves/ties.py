@@ -6,9 +6,12 @@ constraint of another one's move, so all of them need their constraints at once.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Mapping
+import shlex
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 
-from backends.model.cluster import Cluster
+from backends.analysis.constraints import attracts, deliberate_bans, find_ban
+from backends.model.cluster import VM, Cluster, ConstraintKind
+from backends.model.text import all_of
 
 
 def group_vms(ties: Iterable[Collection[str]]) -> list[list[str]]:
@@ -34,3 +37,36 @@ def list_joint_moves(cluster: Cluster, targets: Mapping[str, str]) -> list[tuple
     for vm, node in targets.items():
         moves.setdefault((first_of.get(vm, vm), node), []).append(vm)
     return [tuple(vms) for vms in moves.values()]
+
+
+def explain_ties(cluster: Cluster, moved: Sequence[str], name: str, node: str) -> str | None:
+    """Say how the VMs that must run with this one keep it from a node. If it would help to move
+    them too, advise that. `moved`: the VMs that the operator has named."""
+    tied = [vm for vm in map(cluster.vm, cluster.tied_to(name)) if vm and vm.node is not None]
+    for vm in tied:
+        lasting = [each.reason for each in vm.obstacles if each.node == node and not each.needs]
+        if ban := deliberate_bans(vm).get(node):
+            lasting.append(f"{ban.id} bans it from there")
+        if lasting:
+            return f"it must run on the same node as {vm.id}, which cannot go there ({lasting[0]})"
+    others = [vm for vm in tied if vm.id not in moved]
+    reasons = {vm.id: why for vm in others for why in _list_holds(cluster, vm, node)}
+    if not reasons:
+        return None
+    names = ",".join((*moved, *(vm.id for vm in others)))
+    command = shlex.join(("vmferry", "move", names, node))
+    return (
+        f"it must run on the same node as {all_of(reasons)}, and {all_of(reasons.values())}. "
+        f"To move them together, run `{command}`"
+    )
+
+
+def _list_holds(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
+    """Yield what keeps a VM from a node unless it has a move of its own."""
+    if vm.is_stuck:
+        yield f"the resource-stickiness of {vm.id} is INFINITY"
+    for each in vm.constraints:
+        if each.kind is ConstraintKind.PREFER and each.node != node and attracts(cluster, each):
+            yield f"{each.id} keeps {vm.id} on {each.node or 'another node'}"
+    if ban := find_ban(cluster, vm, node):
+        yield f"{ban.id} bans {vm.id} from {node}"

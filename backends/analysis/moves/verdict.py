@@ -12,6 +12,7 @@ from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.pending import expect_memory
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
+from backends.analysis.moves.ties import explain_ties
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import why_no_move
@@ -213,7 +214,7 @@ def _explain_unmoved(
     for vm in vms:
         action = actions.get(vm)
         if action is None or action.target != node:
-            yield _why_not_there(cluster, vm, node, action)
+            yield _why_not_there(cluster, vm, node, action, vms)
 
 
 def _describe_side_effects(
@@ -279,11 +280,21 @@ def _describe_return(action: Action) -> str:
     )
 
 
-def _why_not_there(cluster: Cluster, vm: str, node: str, instead: Action | None) -> str:
-    """Say what keeps the VM from the node, and what Pacemaker would do `instead`."""
+def _why_not_there(
+    cluster: Cluster, vm: str, node: str, instead: Action | None, moved: Sequence[str] = ()
+) -> str:
+    """Say what keeps the VM from the node, and what Pacemaker would do `instead`. `moved`: all VMs
+    of the move."""
     vm_there = cluster.vm(vm)
     known = vm_there.obstacles if vm_there is not None else ()
-    keeps = "; ".join(dict.fromkeys(each.reason for each in known if each.node == node))
+    there = [each for each in known if each.node == node]
+    # That a tied VM is not there yet is no cause, since it would move along.
+    causes = [each for each in there if each.needs not in cluster.tied_to(vm)]
+    keeps = "; ".join(dict.fromkeys(each.reason for each in causes))
+    if not keeps:
+        keeps = explain_ties(cluster, moved or [vm], vm, node) or ""
+    if not keeps:
+        keeps = "; ".join(dict.fromkeys(each.reason for each in there))
     if not keeps:
         keeps = _describe_awaited_fencing(cluster) or "a constraint or dependency prevents it"
     refusal = f"Pacemaker would not move {vm} to {node}: {keeps}"

@@ -433,11 +433,11 @@ class SupervisedVM:
             error = raised
         now = self.run.cluster.vm(vm.id)
         has_retried = runs_on_after_failure(vm) == failed.node and vm.id in self.run.safeguards.tied
-        if is_move:
+        if has_retried and now and _has_migrated(vm, now, failed.target):
+            self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
+        elif is_move:
             self._record_failure(error, is_claimed=True)
             self.end_claim(MoveOutcome.BLOCKED)
-        elif has_retried and now and _has_migrated(vm, now, failed.target):
-            self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
         else:
             self.recoveries += 1
             self._setbacks = [replace(each, is_past=True) for each in self._setbacks]

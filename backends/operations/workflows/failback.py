@@ -54,7 +54,7 @@ async def propose_return(context: Context, former: FormerVMs) -> MoveProposal:
         Row(vm, Fate.STAYS, require_vm(cluster, vm).node, why=why) for vm, why in staying.items()
     ]
     title, options = f"Move VMs back to {node}", MoveOptions(are_optional=True)
-    proposal = await propose_moves(context, title, [*verdicts.values()], options, rows=rows)
+    proposal = await propose_moves(context, title, returns.moves, options, rows=rows)
     if former.doubt:
         return proposal.with_leading_warnings(former.describe_doubt())
     return proposal

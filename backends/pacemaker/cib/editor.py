@@ -23,7 +23,7 @@ from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.cib.locations import node_of
-from backends.pacemaker.cib.stickiness import LOWERED, STICKINESS, find_stuck
+from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered
 from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
@@ -70,8 +70,8 @@ class Editor:
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
-            moved = moved_by(edits)
-            lowered = [*map(self._lower_stickiness, find_stuck(self._root, moved - {*unrecorded}))]
+            stuck = choose_lowered(self._root, moved_by(edits) - {*unrecorded})
+            lowered = [self._lower_stickiness(vm, value) for vm, value in stuck.items()]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
         purposes = [*(edit.purpose for edit in edits), *lowered]
@@ -145,10 +145,9 @@ class Editor:
             constraints.append(order)
             self._note(self._open(order.get("then", "")), Setting(TURN, order.get("first", "")))
 
-    def _lower_stickiness(self, primitive: etree._Element) -> str:
+    def _lower_stickiness(self, vm: str, value: str) -> str:
         """Returns that in words."""
-        vm = primitive.get("id", "")
-        self._set(self._open(vm), Setting(STICKINESS, LOWERED), lasts=False)
+        self._set(self._open(vm), Setting(STICKINESS, value), lasts=False)
         return f"lower the {STICKINESS} of {vm} for this move"
 
     def _note_move(

@@ -8,11 +8,14 @@ from collections.abc import Collection
 
 from lxml import etree
 
+from backends.analysis.moves.ties import merge_ties
+from backends.pacemaker.cib.dependencies import read_ties
+from backends.pacemaker.cib.locations import members_of
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.config.resolver import ResolvedConfig, stickiness_of
 
 STICKINESS = "resource-stickiness"
-LOWERED = str(INFINITY // 2)
+_LOWERED = INFINITY // 2
 """Above any usual preference, also of the node on which the VM runs."""
 
 
@@ -37,10 +40,22 @@ def _may_be_stuck(root: etree._Element, primitive: etree._Element) -> bool:
     )
 
 
+def choose_lowered(root: etree._Element, vms: Collection[str]) -> dict[str, str]:
+    """Return the lower stickiness of each of these VMs that needs one. VMs that must run on one
+    node share it, since Pacemaker adds theirs up."""
+    stuck = [each.get("id", "") for each in find_stuck(root, vms)]
+    ties = read_ties(root, members_of(root), mandatory=True) if len(stuck) > 1 else ()
+    shares = {vm: len(tie) for tie in merge_ties(ties, stuck) for vm in tie}
+    return {vm: str(_LOWERED // shares.get(vm, 1)) for vm in stuck}
+
+
 def lower_stickiness(root: etree._Element, vms: Collection[str]) -> None:
     """In a copy of the CIB, for the scheduler."""
-    for primitive in find_stuck(root, vms):
+    lowered = choose_lowered(root, vms)
+    for primitive in root.iterfind("configuration/resources/primitive") if lowered else ():
+        if (value := lowered.get(primitive.get("id", ""))) is None:
+            continue
         name = f"vmferry-lowered-{primitive.get('id')}"
         nvset = etree.Element("meta_attributes", id=name, score="INFINITY")
-        etree.SubElement(nvset, "nvpair", id=f"{name}-value", name=STICKINESS, value=LOWERED)
+        etree.SubElement(nvset, "nvpair", id=f"{name}-value", name=STICKINESS, value=value)
         primitive.insert(0, nvset)

@@ -242,7 +242,7 @@ async def test_a_reboot_that_was_confirmed_is_carried_out(
     assert place(backend, "legacy-erp") == "bravo"
 
 
-async def test_a_vm_that_was_taken_along_is_not_moved_again(
+async def test_colocated_vms_are_moved_together(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """`cache` goes where `api` goes."""
@@ -250,7 +250,7 @@ async def test_a_vm_that_was_taken_along_is_not_moved_again(
     assert source == place(backend, "cache") != "bravo"
     backlog = await to_bravo(backend, journal, "api", "cache")
     await carry_out(backlog.run)
-    assert states(backlog) == {"api": ItemState.DONE, "cache": ItemState.SKIPPED}
+    assert states(backlog) == {"api": ItemState.DONE, "cache": ItemState.DONE}
     assert (place(backend, "api"), place(backend, "cache")) == ("bravo", "bravo")
     assert left_behind(backend) == []
 

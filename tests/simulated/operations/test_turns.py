@@ -70,6 +70,7 @@ async def test_an_evacuation_holds_a_vm_during_the_copy_that_it_is_ordered_after
     for guest in backend.world.state.guests.values():
         if guest.host == "alpha" and guest.id != "web1":
             guest.colocated_with, guest.after = None, ("web1",)
+    await backend.refresh()
     backend.world.fail_next_migration("web1")
     error = await failure_of(carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal))
     assert "the migration of web1" in str(error)

@@ -35,11 +35,21 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return of_group
     removable = [*filter(is_cause, vm.constraints)]
+    if runs_on_after_failure(vm) != intent.target:
+        removable += list_tied_moves(cluster, vm.id, intent.target)
     for leader, target in _list_leaders(cluster, vm.id):
         for each in leader.constraints:
             if each.kind is ConstraintKind.PREFER and each.node == target and each.expires is None:
                 removable.append(each)
-    return (*removable, *of_group)
+    return tuple(dict.fromkeys((*removable, *of_group)))
+
+
+def list_tied_moves(cluster: Cluster, name: str, target: str | None) -> list[Constraint]:
+    """Return the constraints that draw the VMs which must run with this one to its target."""
+    tied = (require_vm(cluster, each) for each in cluster.tied_to(name))
+    of_move = (ConstraintKind.PREFER, target, None)
+    constraints = (each for vm in tied for each in vm.constraints)
+    return [each for each in constraints if (each.kind, each.node, each.expires) == of_move]
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
@@ -77,8 +87,8 @@ def _is_evacuated(cluster: Cluster, vm: VM) -> bool:
 
 
 def _list_move_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
-    """Return the CIB edits that remove the location constraints of the VM's move. For an abort,
-    include those of the VMs whose move takes this one along."""
+    """Return the CIB edits that remove the location constraints of the VM's move, and those of
+    tied VMs that move with it. For an abort, include any move that takes this VM along."""
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
@@ -86,7 +96,10 @@ def _list_move_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]
     if intent.kind == RescueMode.ABORT:
         for leader, target in _list_leaders(cluster, vm.id):
             edits = [*edits, *_list_clearing_of(cluster, intent, leader, target)]
-    return edits
+    causes = intent.earlier if intent.shown is None else intent.shown
+    for name in cluster.tied_to(vm.id):
+        edits += clearing_only(cluster, require_vm(cluster, name), causes or ())
+    return [*dict.fromkeys(edits)]
 
 
 def _list_suspension(intent: RescueIntent, cluster: Cluster) -> list[Command]:

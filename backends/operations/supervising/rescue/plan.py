@@ -28,6 +28,7 @@ from backends.operations.supervising.rescue.constraints import (
     list_group_clearing,
     list_late_clearing,
     list_removable,
+    list_tied_moves,
 )
 from backends.operations.supervising.rescue.hand_back import (
     find_guard,
@@ -93,9 +94,19 @@ def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
         )
 
     causes = [*filter(is_cause, (*vm.constraints, *vm.group_constraints))]
+    if runs_on_after_failure(vm) != intent.target:  # They would take it along again.
+        causes += list_sent_together(run, vm.id, intent.target)
     for move in moves:
         causes += move.removed if runs_on_after_failure(vm) == move.target else ()
     return tuple(causes)
+
+
+def list_sent_together(run: Run, vm: str, target: str | None) -> list[Constraint]:
+    """Return the constraints of the tied VMs that this operation has moved in one write with this
+    one."""
+    moved = run.safeguards.moved
+    tied = list_tied_moves(run.cluster, vm, target) if vm in moved else []
+    return [each for each in tied if each.vm in moved]
 
 
 def list_rescue_commands(

@@ -31,7 +31,11 @@ from backends.operations.supervising.rescue.constraints import (
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.supervising.rescue.mode import RescueMode
-from backends.operations.supervising.rescue.plan import list_causes, list_rescue_commands
+from backends.operations.supervising.rescue.plan import (
+    list_causes,
+    list_rescue_commands,
+    list_sent_together,
+)
 from backends.operations.supervising.rescue.start import rescue
 
 
@@ -62,6 +66,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         is_last = progress.stage is Stage.DONE
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
+    steps = replace(run, report=report_step)
     died = await has_died(backend, vm)
     constraints = list_site_constraints(backend.cluster, vm.id)
     is_anchored = False
@@ -70,6 +75,9 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         """Make sure that the VM stays where its guest runs, and clear its failure."""
         nonlocal is_anchored
         now = require_vm(backend.cluster, vm.id)
+        if not died and _goes_on_with_tied(run, now, failed):
+            await rescue(steps, vm.id, RescueMode.RECOVER, unasked=True, shown=())
+            return
         may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
         if may_leave and (anchor := await _choose_anchor(run, now, failed)):
             run.say(
@@ -80,7 +88,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             kept = f"to keep {vm.id} on {failed.node}, vmferry had to {anchor.purpose}"
             run.report(note(vm.id, kept))
             await wait_until_settled(backend, [each.id for each in backend.cluster.vms])
-        await rescue(replace(run, report=report_step), vm.id, RescueMode.RECOVER, unasked=True)
+        await rescue(steps, vm.id, RescueMode.RECOVER, unasked=True)
 
     try:
         try:
@@ -106,6 +114,16 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
     what += describe_removed(constraints, backend.cluster, vm.id)
     return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
+
+
+def _goes_on_with_tied(run: Run, vm: VM, failed: Operation) -> bool:
+    """Return whether the move of several tied VMs keeps its constraints after this failure. It does
+    once the VM's guest has arrived, or a VM that it has to follow, since Pacemaker goes on then."""
+    together = {each.vm for each in list_sent_together(run, vm.id, failed.target)}
+    if together and runs_on_after_failure(vm) == failed.target:
+        return True
+    primaries = {name for each in run.safeguards.companions for name in each.primaries}
+    return any(require_vm(run.cluster, name).node == failed.target for name in together & primaries)
 
 
 def _describe_failure(vm: VM, failed: Operation) -> str:

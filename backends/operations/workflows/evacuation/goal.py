@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.constraints import find_ban, find_preference
+from backends.analysis.constraints import find_ban
 from backends.analysis.moves.capacity import free_memory_bytes
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.placement import Demand, Placement, place
@@ -17,7 +17,6 @@ from backends.model.findings import Report
 from backends.model.overview import PlanEdits
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.checks.turns import find_tied
 from backends.operations.states import require_vm
 from backends.operations.workflows.evacuation.plan import list_vms_on
 from backends.operations.workflows.move.planner import (
@@ -92,17 +91,6 @@ class EmptyNode(Goal):
         movable = (vm.id for each in demands if each.nodes for vm in each.vms)
         return {vm: node for vm in movable if (node := nodes.get(vm))}
 
-    async def reject_each(self, targets: Targets) -> Mapping[str, str]:
-        """Return the VMs that the preference of a companion keeps on the node. The queue moves
-        companions one by one, so these have to come along, or leave with the standby."""
-        cluster = self._cluster
-        if not any(find_preference(cluster, vm) for vm in list_vms_on(cluster, self._node)):
-            return {}
-        tied = await find_tied(self._planner.backend, [*targets])
-        verdicts = await self._planner.preview({vm: targets[vm] for vm in targets if vm in tied})
-        refused = (each for each in verdicts.values() if each.kind is VerdictKind.REFUSED)
-        return {each.vms[0]: "; ".join(each.reasons) for each in refused}
-
     def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
         """Return an objection if the moves would bring a VM, such as a colocated one, to a node
         with too few huge pages for it."""
@@ -127,7 +115,9 @@ class EmptyNode(Goal):
         allowed = {vm: to for vm, to in targets.items() if not self._refuse(vm, to)}
         actions = await self._planner.predict(allowed)
         arrivals = list_arrivals([each for each in actions if not failures(self._report, each)])
-        return {vm: to for vm, to in allowed.items() if arrivals.get(vm) == to}
+        live = {vm: to for vm, to in allowed.items() if arrivals.get(vm) == to}
+        held_back = {name for vm in targets.keys() - live for name in self._cluster.tied_to(vm)}
+        return {vm: to for vm, to in live.items() if vm not in held_back}
 
     def _refuse(self, vm: str, node: str) -> Verdict | None:
         """Return the verdict on a move that is ruled out. An evacuation lifts no ban."""
@@ -143,13 +133,14 @@ class EmptyNode(Goal):
             n.name for n in self._cluster.nodes if free_memory_bytes(n) or n.free_huge_pages_bytes
         )
         nodes = [*dict.fromkeys((*roomy, *self._edits.targets.values()))]
-        found = await self._planner.backend.preview_separately(vms, nodes) if vms else {}
+        found = await self._planner.preview_on(vms, nodes)
 
         def adjust(verdict: Verdict) -> Verdict:
             """Return the verdict without moves back to the evacuated node, and with the doctor's
             findings."""
-            if refused := self._refuse(verdict.vms[0], verdict.node):
-                return refused
+            for vm in verdict.vms:
+                if refused := self._refuse(vm, verdict.node):
+                    return refused
             left = {each.resource for each in verdict.actions if each.source == self._node}
             away = (a for a in verdict.actions if a.target != self._node or a.resource not in left)
             return adjust_verdict(
@@ -162,7 +153,7 @@ class EmptyNode(Goal):
         """Yield a placement request, with the possible targets, for each VM or each set of VMs that
         must move together."""
         allowed = {vm: {preferred[vm]} if vm in preferred else set() for vm in vms}
-        ties = [{vm} for vm in vms]
+        ties = [{vm, *self._cluster.tied_to(vm)} & allowed.keys() for vm in vms]
         for moved, node in self._list_live_moves(set(vms)):
             for vm in moved:
                 allowed[vm].add(node)

@@ -10,7 +10,12 @@ from msgspec import Struct, field
 from backends.analysis.constraints import plan_clearing
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
-from backends.analysis.moves.batches import at_once, batches, needs_own_batch
+from backends.analysis.moves.batches import (
+    at_once,
+    group_into_writes,
+    list_move_edits,
+    needs_own_batch,
+)
 from backends.analysis.moves.capacity import Capacity, pool
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.queue import Move
@@ -253,9 +258,9 @@ class EvacuationPlan(Struct, frozen=True):
         live = {leaving.vm: leaving for leaving in self.vms if leaving.target is not None}
         trips = {vm: (self.node, leaving.target or "") for vm, leaving in live.items()}
         alone = [leaving.vm for leaving in self.vms if leaving.alone]
-        for wave in batches(trips, alone, self.at_once):
+        for wave in group_into_writes(self.cluster, trips, alone, self.at_once):
             yield from _list_history_cleanups([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
-            yield constraint_commands.moves({vm: live[vm].target or "" for vm in wave})
+            yield from list_move_edits(self.cluster, {vm: trips[vm][1] for vm in wave})
 
 
 def _list_history_cleanups(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:

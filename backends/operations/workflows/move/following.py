@@ -10,6 +10,7 @@ from typing import Protocol
 
 from backends.aio.race import cancel
 from backends.analysis.health.lifting import advise_on_move_constraint
+from backends.analysis.moves.outcome import MoveOutcome
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster, VMState
@@ -27,6 +28,7 @@ from backends.operations.workflows.move.run import (
     clear_moves,
     finish_move,
     follow_move,
+    has_stayed,
 )
 
 RECALLED_WITHIN_S = 30.0
@@ -57,6 +59,9 @@ class Queue(Protocol):
     async def on_failure(self, vm: str, error: VmferryError) -> None:
         """Note that the move of this VM has ended with an error."""
 
+    def on_call_off(self, vm: str, failed: str) -> None:
+        """Note that this VM stays with a tied one, whose move has just ended with an error."""
+
 
 class SentMoves:
     """The moves of one write. `parts`: each with the run that has its journal entry. `waiting`: the
@@ -78,6 +83,8 @@ class SentMoves:
         """For each VM, the task that waits for the end of its move."""
         self._arrived: list[EndedMove] = []
         """The moves that have ended as planned, and are cleared together."""
+        self._tied: list[EndedMove] = []
+        """The ended moves of VMs that can only move together. None is final before the last."""
         self._announced: set[str] = set()
         """The VMs whose arrival has been reported."""
         self._recalled: list[str] = []
@@ -112,6 +119,7 @@ class SentMoves:
             unfollowed = set(self._moves).difference(self._followers, self._recalled)
             self._start_following(sorted(unfollowed))
         await asyncio.gather(*self._followers.values())
+        await self._finish_tied()
         await self._clear()
 
     def _join_runs(self, vms: Iterable[str]) -> Run:
@@ -147,6 +155,9 @@ class SentMoves:
         self._note_begun(self._run.cluster)
         if vm in self._held:
             ended = ended.without_blame()
+        if not self._moves.keys().isdisjoint(self._run.cluster.tied_to(vm)):
+            self._tied.append(ended)
+            return
         if not ended.is_as_planned:
             await self._finish_one(ended)
             return
@@ -276,6 +287,28 @@ class SentMoves:
                     self._queue.on_begin(vm)
 
     # The end
+
+    async def _finish_tied(self) -> None:
+        """Remove the location constraints of VMs that can only move together in one CIB write, and
+        tell the queue how their moves have ended. Those that have only stayed or gone back with a
+        failed one add no error of their own."""
+        settled = [each.intent for each in self._tied if each.needs_clearing]
+        if settled:
+            with suppress(Refused):  # Each is tried again by itself.
+                await clear_moves(self._join_runs(each.vm for each in settled), settled)
+        failed = [each for each in self._tied if each.has_failed]
+        if not failed:  # Somebody else may have called the moves off.
+            failed = [each for each in self._tied if each.vm.node != each.intent.target][:1]
+        for ended in failed:
+            await self._finish_one(ended)
+        for ended in self._tied:
+            if ended in failed:
+                continue
+            if failed and has_stayed(self._run.cluster, ended.intent):
+                ended.run.entry.close(MoveOutcome.CALLED_OFF.value, End.NOT_MOVED)
+                self._queue.on_call_off(ended.vm.id, failed[0].vm.id)
+            else:
+                await self._finish_one(ended)
 
     async def _clear(self) -> None:
         """Remove the location constraints and temporary settings of the finished and withdrawn

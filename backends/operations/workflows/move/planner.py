@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec import Struct
 
 from backends.analysis.moves.placement import sort_largest_first
+from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
@@ -82,7 +83,7 @@ class MovePlanner:
     def __init__(self, backend: Backend, first: Sequence[Command] = ()) -> None:
         self.backend = backend
         self._first = first
-        self._verdicts: dict[tuple[str, str], Verdict] = {}
+        self._verdicts: dict[tuple[tuple[str, ...], str], Verdict] = {}
         self._actions: dict[frozenset[tuple[str, str]], tuple[Action, ...]] = {}
 
     async def plan(self, goal: Goal, trusted: Targets | None = None) -> AcceptedMoves:
@@ -112,15 +113,29 @@ class MovePlanner:
         return AcceptedMoves(ordered, await self.predict(targets), staying)
 
     async def preview(self, targets: Targets) -> dict[str, Verdict]:
-        """Simulate each move by itself, and return the verdicts by VM. Results are cached."""
+        """Simulate each move by itself, and return the verdicts by VM. VMs that can only move
+        together share one. Results are cached."""
+        moves = {vm: vms for vms in list_joint_moves(self.backend.cluster, targets) for vm in vms}
         unknown: dict[str, list[str]] = {}
         for vm, node in targets.items():
-            if (vm, node) not in self._verdicts:
+            if (moves[vm], node) not in self._verdicts:
                 unknown.setdefault(node, []).append(vm)
         for node, vms in unknown.items():
-            found = await self.backend.preview_separately(vms, [node])
-            self._verdicts |= {(vm, node): found[vm][node] for vm in vms}
-        return {vm: self._verdicts[vm, node] for vm, node in targets.items()}
+            found = await self.preview_on(vms, [node])
+            self._verdicts |= {(moves[vm], node): found[vm][node] for vm in vms}
+        return {vm: self._verdicts[moves[vm], node] for vm, node in targets.items()}
+
+    async def preview_on(
+        self, vms: Sequence[str], nodes: Sequence[str]
+    ) -> dict[str, dict[str, Verdict]]:
+        """Like `preview` for each of these nodes, by VM and node, and without the cache."""
+        moves = list_joint_moves(self.backend.cluster, dict.fromkeys(vms, ""))
+        single = [each[0] for each in moves if len(each) == 1]
+        found = await self.backend.preview_separately(single, nodes) if single else {}
+        for tied in moves:
+            if len(tied) > 1:
+                found |= dict.fromkeys(tied, await self.backend.preview(tied, nodes))
+        return found
 
     async def predict(self, targets: Targets) -> tuple[Action, ...]:
         """Return what the scheduler does if all these moves are sent at once."""
@@ -145,20 +160,21 @@ class MovePlanner:
         scheduler's actions do not name a cause."""
         accepted: dict[str, str] = {}
 
-        async def accept_or_split(vms: Sequence[str]) -> dict[str, str]:
+        async def accept_or_split(moves: Sequence[Sequence[str]]) -> dict[str, str]:
             """Accept these moves together, or else try each half. Return the rejected, and why."""
+            vms = [vm for each in moves for vm in each]
             tried = accepted | {vm: targets[vm] for vm in vms}
             actions = await self.predict(tried)
             why = goal.why_not_together(tried, actions)
             if why is None and not _list_unmoved(tried, actions):
                 accepted.update(tried)
                 return {}
-            if len(vms) <= 1:
+            if len(moves) <= 1:
                 return dict.fromkeys(vms, why or _NOT_AS_PLANNED)
-            half = len(vms) // 2
-            return await accept_or_split(vms[:half]) | await accept_or_split(vms[half:])
+            half = len(moves) // 2
+            return await accept_or_split(moves[:half]) | await accept_or_split(moves[half:])
 
-        return await accept_or_split([*targets])
+        return await accept_or_split(list_joint_moves(self.backend.cluster, targets))
 
 
 def list_arrivals(actions: Sequence[Action]) -> dict[str, str]:

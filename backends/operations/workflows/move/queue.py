@@ -51,9 +51,10 @@ class MoveQueue(QueueControl):
     """Carries out moves, and plans each again right before it is sent.
 
     Independent VMs are sent in one write, and Pacemaker begins the next whenever a slot is free.
-    Other VMs share a write only if they can all begin at once, and no failure would restart them.
-    The next write follows when all its moves have ended, because Pacemaker begins nothing new
-    before. It is planned while their guests are being checked, and sent only if those are well.
+    So are VMs that must run on one node. Others share a write only if they can all begin at once,
+    and no failure would restart them. The next write follows when all its moves have ended, because
+    Pacemaker begins nothing new before. It is planned while their guests are being checked, and
+    sent only if those are well.
 
     A failed move stops the queue. One that is refused does not: a busy guest is tried again after
     the others, and any other VM stays where it is. That is an error, unless `may_skip` is set.
@@ -204,15 +205,22 @@ class MoveQueue(QueueControl):
             return
         # A move that takes other VMs along is sent alone.
         vm = refusal.vm if refusal.vm in waiting else waiting[0]
+        tied = [each for each in waiting if each in self._backend.cluster.tied_to(vm)]
         if isinstance(refusal, GuestBusy) and not self._patience.has_run_out:
-            self._busy[vm] = refusal
-            self._update_item(replace(self._state.item(vm), is_postponed=True, text=refusal.what))
+            for each in (vm, *tied):
+                self._postpone(self._state.item(each), refusal)
             if self._state.ready:
                 self._report(note(vm, f"{refusal.what}; the others go first"))
         else:
-            self._refuse(vm, refusal)
+            for each in (vm, *tied):
+                self._refuse(each, refusal)
         if self._state.stopped is not None:
             self.halt(self._state.stopped)
+
+    def _postpone(self, item: QueueItem, busy: GuestBusy) -> None:
+        """Queue this move again, behind the others."""
+        self._busy[item.vm] = busy
+        self._update_item(replace(item, state=ItemState.QUEUED, is_postponed=True, text=busy.what))
 
     def _refuse(self, vm: str, refusal: Refused) -> None:
         """Skip the move of this VM, and keep the refusal for the last line."""
@@ -264,8 +272,9 @@ class MoveQueue(QueueControl):
         if wave.turns and not self._may_begin_next(wave.vms):
             self._requeue_unsent()  # The operator has changed the queue meanwhile.
             return None
-        wanted = [plan for plan in wave.plans if self._is_pending(*plan.vms)]
+        wanted = [plan for plan in wave.plans if all(map(self._is_pending, plan.vms))]
         if not wanted:
+            self._requeue_unsent()
             return None
         return replace(wave, plans=wanted)
 
@@ -312,7 +321,7 @@ class MoveQueue(QueueControl):
         """Carry out the moves of one CIB write, and start a background check that no guest was
         harmed. The last moves are left to the operation's closing check."""
         ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
-        is_last_write = len(wave.plans) == len(ahead) and not wave.turns
+        is_last_write = len(wave.vms) == len(ahead) and not wave.turns
         if is_last_write:
             await self._send_and_follow(run, wave)
             return
@@ -333,9 +342,8 @@ class MoveQueue(QueueControl):
             self._requeue_unsent()
             return
         items = [self._state.item(vm) for vm in wave.vms]
-        intents = [
-            make_intent(run, plan, item) for item, plan in zip(items, wave.plans, strict=True)
-        ]
+        plans = {vm: plan for plan in wave.plans for vm in plan.vms}
+        intents = [make_intent(run, plans[item.vm], item) for item in items]
         with ExitStack() as entries:
             parts = [entries.enter_context(run.begin(intent)) for intent in intents]
             self._as_sent = self._state
@@ -419,10 +427,18 @@ class MoveQueue(QueueControl):
         if busy is None or self._state.stopped is not None:
             self._fail_move(vm, error)
             return
-        self._busy[vm] = busy
-        queued = replace(self._as_sent.item(vm), state=ItemState.QUEUED)
-        self._update_item(replace(queued, is_postponed=True, text=busy.what))
+        self._postpone(self._as_sent.item(vm), busy)
         self._report(note(vm, f"{busy.what}; the others go first"))
+
+    def on_call_off(self, vm: str, failed: str) -> None:
+        """Skip the move of a VM that must stay with one whose move has failed, or postpone it with
+        that."""
+        if self._is_pending(failed):
+            self._postpone(self._as_sent.item(vm), self._busy[failed])
+            return
+        if failed in self.withdrawn:
+            self.withdrawn.add(vm)
+        self._skip(vm, f"it must run on the same node as {failed}")
 
     async def _plan_wave(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
         """Plan as many of these moves as can share the next write."""

@@ -31,8 +31,14 @@ class Returns(Struct, frozen=True):
     """Which VMs go back to their former nodes, and which stay."""
 
     verdicts: dict[str, Verdict]
-    """The moves of the VMs that go back: the largest first, and restarts last."""
+    """The moves of the VMs that go back: the largest first, and restarts last. VMs that can only
+    move together share a verdict."""
     staying: dict[str, Stay]
+
+    @property
+    def moves(self) -> list[Verdict]:
+        """Return each of the verdicts once."""
+        return [*{each.vms: each for each in self.verdicts.values()}.values()]
 
 
 async def plan_returns(context: Context, homes: Homes, restarted: Collection[str] = ()) -> Returns:
@@ -130,6 +136,6 @@ def _find_obstacle(
     is_possible = advised.kind is not VerdictKind.REFUSED and not is_blocked
     if is_possible and {*advised.reboots} <= {*restarted} and not verdict.returns_to:
         return None
-    vm = require_vm(context.backend.cluster, verdict.vms[0])
-    is_fault = may_fail and vm.live_migration.possible is not False
+    vms = (require_vm(context.backend.cluster, name) for name in verdict.vms)
+    is_fault = may_fail and all(vm.live_migration.possible is not False for vm in vms)
     return Stay(verdict.node, "; ".join(advised.reasons) or "it cannot migrate live", is_fault)

@@ -19,13 +19,14 @@ from backends.analysis.moves.outcome import (
     GUARDED,
     SETTLED_S,
     MoveOutcome,
+    called_off,
     is_preferred_on,
     judge_move,
 )
 from backends.analysis.states import standing_text
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands.constraint_commands import keep_move
 from backends.model.errors import Refused, WorkflowFailed, join_errors
 from backends.model.plan import ActionKind, Command
@@ -62,12 +63,39 @@ class EndedMove(Struct, frozen=True):
         has_moved = self.outcome.end is MoveOutcome.MOVED and self.vm.node == self.intent.target
         return has_moved and self.outcome.failure is None and not self.intent.reboot
 
+    @property
+    def has_failed(self) -> bool:
+        """Return whether the VM's own migration has gone wrong."""
+        if self.outcome.end in GUARDED:
+            return self.outcome.failure is not None or self.vm.node != self.intent.target
+        return self.outcome.end in (MoveOutcome.BLOCKED, MoveOutcome.FAILED)
+
+    @property
+    def needs_clearing(self) -> bool:
+        """Return whether the removal of its constraint is left to the move, and not to a rescue."""
+        if self.outcome.end is MoveOutcome.BLOCKED:
+            return self.vm.state is not VMState.BLOCKED and not self.vm.maintenance
+        return self.outcome.end not in (*GUARDED, MoveOutcome.IGNORED)
+
     def without_blame(self) -> EndedMove:
         """Return this move with the outcome `ENDANGERED` instead of `DISTURBED`, which would blame
         a colleague for what vmferry's own withdrawal of the move has caused."""
         if self.outcome.end is not MoveOutcome.DISTURBED:
             return self
         return replace(self, outcome=replace(self.outcome, end=MoveOutcome.ENDANGERED))
+
+
+def has_stayed(cluster: Cluster, move: MoveIntent) -> bool:
+    """Return whether the VM is on its source, and no constraint of this move is left."""
+    vm = cluster.vm(move.vm)
+    return vm is not None and vm.node == move.source and called_off(vm, move.target)
+
+
+def _has_arrived(cluster: Cluster, move: MoveIntent) -> bool:
+    """Return whether the VM is on its target, and no VM that it must run with is elsewhere."""
+    vms = filter(None, map(cluster.vm, (move.vm, *cluster.tied_to(move.vm))))
+    nodes = {vm.id: vm.node for vm in vms if vm.node is not None}
+    return move.vm in nodes and {*nodes.values()} == {move.target}
 
 
 async def complete_migration(run: Run, intent: MoveIntent) -> None:
@@ -197,11 +225,11 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
             vm = cluster.vm(move.vm)
             if vm is None or vm.id in kept:
                 continue
-            if move.keep and vm.node == move.target and is_preferred_on(vm, move.target):
+            if move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
                 edits.append(keep_move(vm.id, move.target))
             else:
                 # What stood in the way of a move stays if the VM has not arrived.
-                removed = move.removed if vm.node == move.target else ()
+                removed = move.removed if _has_arrived(cluster, move) else ()
                 edits += clearing_own(cluster, vm, move.target, removed, move.preference)
         return edits
 

@@ -7,6 +7,7 @@ from functools import partial
 from itertools import chain
 
 from backends.analysis.constraints import find_preference, plan_clearing, removed_by_move
+from backends.analysis.moves.batches import list_move_edits
 from backends.analysis.moves.queue import QueueItem
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.analysis.op_history import calls, ran_on_before
@@ -68,7 +69,7 @@ async def send_moves(
     run = _with_confirmed_risks(run, verdicts, targets)
     for vm, node in targets.items():
         run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
-    edits = [constraint_commands.moves(targets, keep=permanent)]
+    edits = [*list_move_edits(run.cluster, targets, keep=permanent)]
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
             what = f"Pacemaker does not answer on any node: {silence.reason}"

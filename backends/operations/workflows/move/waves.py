@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import batches, lifts_ban, needs_own_batch
+from backends.analysis.moves.batches import group_into_writes, lifts_ban, needs_own_batch
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.queue import QueueItem, QueueState
-from backends.backend import Backend
+from backends.analysis.moves.ties import list_joint_moves
 from backends.model.cluster import Cluster
 from backends.model.errors import (
     MoveRefused,
@@ -17,6 +17,7 @@ from backends.model.errors import (
 )
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.checks.safeguards import Safeguards, derive_safeguards
 from backends.operations.planning.pacing import find_pacing
 from backends.operations.sending.run import Run
@@ -39,7 +40,7 @@ class Wave(Struct, frozen=True):
     """The moves that are sent in one write."""
 
     plans: Sequence[Plan]
-    """One for each VM."""
+    """One for each VM, or a single one for VMs that can only move together."""
     turns: Mapping[str, str] = {}
     """The VMs that do not begin at once, each with the VM for which it waits."""
 
@@ -58,14 +59,25 @@ async def plan_wave(
 ) -> Wave:
     """Plan as many moves from the front of the queue as can share the next CIB write. Raises the
     refusal of the first move if that cannot begin."""
+    if len(joint := list_joint_items(run.cluster, items)) > 1:
+        due = [item for item in joint if is_due(item)]
+        return Wave([await _plan_move(run, due, advised)] if due else [])
     if len(items) == 1:
         return Wave(await _plan_batch(run, items, Safeguards(), is_due, advised))
     queued = [item.vm for item in queue.items]
     expected = await derive_safeguards(run.backend, run.terms, run.forecasts, queued)
     if wave := await _plan_independent(run, items, expected, queue.limit, advised):
         return wave
-    batch = next(batches({item.vm: item.trip for item in items}, (), queue.limit))
+    trips = {item.vm: item.trip for item in items}
+    batch = next(group_into_writes(run.cluster, trips, (), queue.limit))
     return Wave(await _plan_batch(run, items[: len(batch)], expected, is_due, advised))
+
+
+def list_joint_items(cluster: Cluster, items: Sequence[QueueItem]) -> list[QueueItem]:
+    """Return the first of these moves, and those that can only be made together with it."""
+    alike = {item.vm: item for item in items if item.move.keep == items[0].move.keep}
+    targets = {vm: item.move.node for vm, item in alike.items()}
+    return [alike[vm] for vm in list_joint_moves(cluster, targets)[0]]
 
 
 async def _plan_independent(
@@ -79,7 +91,7 @@ async def _plan_independent(
     trips = {item.vm: item.trip for item in items}
     protected = expected.apply_to(run.cluster)
     alone = {vm.id for vm in protected.vms if needs_own_batch(vm)} | expected.tied | {*unfit}
-    grouped = batches(trips, alone, limit)
+    grouped = group_into_writes(run.cluster, trips, alone, limit)
     vms, turns = pacing.join({vm: trips[vm] for vm in batch} for batch in grouped)
     if not vms:
         return None
@@ -125,8 +137,7 @@ async def _plan_batch(
         try:
             if not is_due(item):
                 continue
-            plan = await _plan_move(run.backend, item, advised)
-            require_known(item.vm, plan.verdict.lifted, run.constraints)
+            plan = await _plan_move(run, [item], advised)
         except VmferryError:
             if plans:
                 break  # it is tried again when these have arrived
@@ -144,12 +155,21 @@ async def _plan_batch(
     return plans
 
 
-async def _plan_move(backend: Backend, item: QueueItem, advised: Advice | None) -> Plan:
-    """Plan a move again. Raises `MoveRefused` if it is worse than what was confirmed."""
-    if restart := find_restart(backend.cluster, item.vm):
-        raise restart
-    plan = await backend.plan([item.vm], item.move.node, keep=item.move.keep)
-    return _require_as_confirmed(plan, item, advised)
+async def _plan_move(run: Run, items: Sequence[QueueItem], advised: Advice | None) -> Plan:
+    """Plan the move of one VM again, or of several that can only move together. Raises
+    `MoveRefused` if it is worse than what was confirmed."""
+    for item in items:
+        if restart := find_restart(run.cluster, item.vm):
+            raise restart
+    first = items[0]
+    plan = await run.backend.plan(
+        [item.vm for item in items], first.move.node, keep=first.move.keep
+    )
+    # All are judged by one verdict, so each may have what was confirmed for another.
+    worst = max(items, key=lambda item: item.move.confirmed.rank)
+    plan = _require_as_confirmed(plan, worst, advised)
+    require_known(first.vm, plan.verdict.lifted, run.constraints)
+    return plan
 
 
 def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
@@ -165,7 +185,7 @@ def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -
         raise MoveRefused(
             item.vm,
             (
-                f"moving {item.vm} to {item.move.node} is now "
+                f"moving {all_of(plan.vms)} to {item.move.node} is now "
                 f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
                 "confirmed"
             ),

@@ -502,7 +502,7 @@ class _Round:
         # The memory that a VM has just left behind shows only with the next measurement.
         await self._run.until(have_room, within_s=MEASURED_WITHIN_S)
         returns = await plan_returns(context, homes, self._reboot.restarted)
-        staying = returns.staying | await self._move_vms(context, [*returns.verdicts.values()])
+        staying = returns.staying | await self._move_vms(context, returns.moves)
         for vm, home in find_vms_away(backend.cluster, homes).items():
             stay = staying.get(vm) or Stay(home, "it has left again")
             if any(each.resource == vm and each.displaced for each in backend.cluster.records):
