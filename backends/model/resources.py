@@ -44,6 +44,11 @@ class Resource(Struct, frozen=True):
     """Whether it is active although it is no longer in the configuration."""
 
     @property
+    def is_disabled(self) -> bool:
+        """Whether its own `target-role` tells Pacemaker to keep it stopped."""
+        return (self.own_target_role or "").casefold() == "stopped"
+
+    @property
     def is_fence_device(self) -> bool:
         return self.agent.startswith("stonith:")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
@@ -39,6 +40,12 @@ class Cause(Struct, frozen=True):
     fault: str
     reason: str = ""
     steps: tuple[Step, ...] = ()
+
+
+def tell_cause(cause: Cause) -> str:
+    """Return its reason, and the commands that remove it."""
+    steps = (f". Run `{step.command}` to {step.text}" for step in cause.steps if step.command)
+    return cause.reason.rstrip(".") + "".join(steps)
 
 
 def is_halted(cluster: Cluster) -> bool:
@@ -112,16 +119,19 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
         return held
     if starts := [each for each in failures if each.task == "start"]:
         return _explain_failures(cluster, vm, starts, errors)
-    hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
-    if (homeless := _why_no_host(cluster, vm, hosts, errors)) is not None:
+    if (homeless := why_no_host(cluster, vm, errors)) is not None:
         return homeless
     if failures:
         return _explain_failures(cluster, vm, failures[-1:], errors)
     return Cause("down")
 
 
-def _why_no_host(cluster: Cluster, vm: VM, hosts: Sequence[Node], errors: Errors) -> Cause | None:
-    """Explain what keeps these nodes from starting the VM; `None` if nothing is known."""
+def why_no_host(cluster: Cluster, vm: VM, errors: Errors) -> Cause | None:
+    """Explain what keeps the nodes from starting the VM; `None` if nothing is known."""
+    if disabled := _find_disabled_dependency(cluster, vm):
+        start = Step(f"start {disabled}", shlex.join(("vmferry", "start", disabled)))
+        return Cause(f"disabled {disabled}", f"it needs {disabled}, which was shut down", (start,))
+    hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
     usable = {node.name for node in hosts if node.can_host}
     failed_dependencies = _find_failed_dependencies(cluster, vm, usable)
     if failed_dependencies:
@@ -210,6 +220,18 @@ def _find_failed_dependencies(cluster: Cluster, vm: VM, nodes: set[str]) -> list
         each for each in starts if not needed.isdisjoint(_walk_up_resource(cluster, each.resource))
     )
     return sorted(found, key=lambda each: each.at or 0.0)
+
+
+def _find_disabled_dependency(cluster: Cluster, vm: VM) -> str | None:
+    """Return a VM or resource that the VM needs, and whose `target-role` keeps it stopped."""
+    for needed in dict.fromkeys(each.needs for each in vm.obstacles if each.needs):
+        if (other := cluster.vm(needed)) is not None and other.is_disabled:
+            return needed
+        for name in _walk_up_resource(cluster, needed):
+            resource = cluster.resource(name)
+            if resource is not None and resource.is_disabled:
+                return name
+    return None
 
 
 def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:

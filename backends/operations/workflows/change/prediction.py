@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from backends.analysis.health.causes import tell_cause, why_no_host
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, Hold, Outcome, Step
@@ -125,19 +126,25 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
-        return _why_no_start(change, own)
+        return _why_no_start(cluster, change, own)
     if last.until == Outcome.PREFERRED and vm is not None:
         return _why_no_move(vm, last.node, own)
     return None
 
 
-def _why_no_start(change: Change, own: Sequence[Action]) -> str | None:
+def _why_no_start(cluster: Cluster, change: Change, own: Sequence[Action]) -> str | None:
     """Return an objection unless Pacemaker's predicted actions on the resource (`own`) include a
     start or promotion that is not blocked."""
     starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
     if any(not action.is_blocked for action in starts):
         return None
-    why = f": {starts[0].reason}" if starts else " on any node"
+    vm = cluster.vm(change.vm)
+    if starts:
+        why = f": {starts[0].reason}"
+    elif vm is not None and (cause := why_no_host(cluster, vm, {})):
+        why = f": {tell_cause(cause)}"
+    else:
+        why = " on any node"
     again = " again" if SPECS[change.kind].stops_guest else ""
     return f"Pacemaker would not start {change.vm}{again}{why}"
 

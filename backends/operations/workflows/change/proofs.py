@@ -62,7 +62,7 @@ def _is_reached_by_resource(cluster: Cluster, outcome: str, resource: Resource) 
         return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
     stopped = outcome == Outcome.STOPPED
     return (
-        is_stopped_role(resource.own_target_role) is stopped
+        resource.is_disabled is stopped
         and all(active is not stopped for active in are_active(cluster, resource))
         and with_members(cluster, resource.id).isdisjoint(cluster.busy_resources)
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.analysis.health.causes import Errors, why_down
+from backends.analysis.health.causes import Errors, tell_cause, why_down
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.states import standing_text, state_text
 from backends.model.change import Change, Outcome, Step
@@ -11,7 +11,7 @@ from backends.model.commands import edit_marks, guest_commands, resource_command
 from backends.model.commands.resource_commands import MAINTENANCE, restore_meta
 from backends.model.replace import replace
 from backends.operations.workflows.change import resources
-from backends.operations.workflows.change.proofs import is_meant_to_stop, is_stopped_role
+from backends.operations.workflows.change.proofs import is_meant_to_stop
 from backends.operations.workflows.change.request import Request
 from backends.operations.workflows.change.resources import MANAGED, ROLE
 
@@ -36,7 +36,7 @@ def start(request: Request) -> Change | str:
         resource_commands.set_meta(vm.id, ROLE, "Started"),
     )
     if vm.own_target_role is not None:
-        if group is None or not is_stopped_role(group.own_target_role):
+        if group is None or not group.is_disabled:
             command = resource_commands.delete_meta(vm.id, ROLE)
         elif sum(each.group == group.id for each in cluster.vms) == 1:
             return resources.start_or_stop(replace(request, name=group.id))
@@ -50,8 +50,7 @@ def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
     cause = why_down(cluster, vm, sorted(failures, key=lambda each: each.at or 0), errors)
     if not cause.reason:
         return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
-    steps = "".join(f". Run `{s.command}` to {s.text}" for s in cause.steps if s.command)
-    return f"{vm.id} is already meant to run, but {cause.reason.rstrip('.')}{steps}"
+    return f"{vm.id} is already meant to run, but {tell_cause(cause)}"
 
 
 def stop(request: Request) -> Change | str:

@@ -1,0 +1,47 @@
+"""A VM that needs something which was shut down is told so, and nothing else is blamed."""
+
+import pytest
+
+from backends.analysis.health.causes import tell_cause, why_down
+from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    ConstraintKind,
+    Node,
+    NodeState,
+    Obstacle,
+    VMState,
+)
+from backends.model.commands import resource_commands
+from backends.model.resources import Resource, ResourceKind
+from backends.operations.workflows.change.prediction import why_no_effect
+
+NODES = tuple(Node(name, name, NodeState.ONLINE) for name in ("alpha", "bravo"))
+BAN = Constraint("cli-ban-web-on-bravo", "web", "bravo", ConstraintKind.BAN)
+STORAGE = (
+    Resource("cl_fs", ResourceKind.CLONE, own_target_role="Stopped"),
+    Resource("fs", parent="cl_fs"),
+)
+DB = VM("db", VMState.STOPPED, target_role="Stopped")
+
+
+def cluster_with_web_that_needs(name):
+    obstacles = tuple(Obstacle(node.name, f"{name} is not there", name) for node in NODES)
+    web = VM("web", VMState.STOPPED, constraints=(BAN,), obstacles=obstacles)
+    return Cluster(nodes=NODES, vms=(web, DB), resources=STORAGE)
+
+
+@pytest.mark.parametrize(("needed", "disabled"), [("fs", "cl_fs"), ("db", "db")])
+def test_the_advice_starts_what_was_shut_down_and_keeps_the_ban(needed, disabled):
+    cluster = cluster_with_web_that_needs(needed)
+    cause = why_down(cluster, cluster.vm("web"), (), {})
+    assert [step.command for step in cause.steps] == [f"vmferry start {disabled}"]
+    assert "ban" not in tell_cause(cause)
+
+
+def test_a_refused_start_names_the_vm_that_has_to_start_first():
+    step = Step(resource_commands.delete_meta("web", "target-role"), Outcome.RUNNING)
+    change = Change(ChangeKind.START, "web", (step,))
+    assert "`vmferry start db`" in why_no_effect(cluster_with_web_that_needs("db"), change, ())
