@@ -137,7 +137,7 @@ def standing_text(vm: VM) -> str:
 def unmanaged_text(cluster: Cluster, vm: VM) -> str:
     """What follows `it is` for a VM that Pacemaker reports as unmanaged. It does so for every VM on
     a node in maintenance mode."""
-    node = cluster.node(vm.node)
+    node = cluster.node(vm.node or "")
     return "on a node in maintenance mode" if node and node.maintenance else "unmanaged"
 
 

@@ -446,6 +446,7 @@ OPERATIONS = {
         _is_on("source"),
         earlier="migrate {vm} {target}",
         bare=_MIGRATE_BACK,
+        displaces=VM,
     ),
 }
 DRAWN = [name for name in OPERATIONS if "-home" not in name]

@@ -246,11 +246,13 @@ class Trial:
         return [each for each in self.conduct if not each.ended.is_set()]
 
     def is_purpose(self, setting: str) -> bool:
-        plans = (plan for conduct in self.conduct.values() for plan in conduct.plans)
-        kept = {f"cli-prefer-{vm}" for plan in plans for vm in plan.get("kept", ())}
-        return get_id(setting) in kept or bool(
-            re.search(self.fill(self.operation.changes), setting)
-        )
+        for plan in (plan for conduct in self.conduct.values() for plan in conduct.plans):
+            for action in plan["actions"] if plan.get("kept") else ():
+                vm, node = action["resource"], action["target"]
+                is_its_own = get_id(setting) == f"cli-prefer-{vm}" and f" node={node} " in setting
+                if is_its_own and vm in plan["kept"]:
+                    return True
+        return bool(re.search(self.fill(self.operation.changes), setting))
 
     async def _all_ended(self) -> None:
         while running := self.list_running():

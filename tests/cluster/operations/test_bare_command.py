@@ -22,6 +22,8 @@ class Shape:
     target: str = "bravo"
     rebooted: tuple[str, ...] = ()
     """By the bare command. It is stated, so that no row silently stops comparing migrations."""
+    returns: bool = False
+    """Whether the VM would go back without the constraint of its move, which then stays."""
 
 
 SHAPES = {
@@ -37,7 +39,7 @@ SHAPES = {
     "sets": Shape("set colocation web1 web2, set order web1 web2 app1"),
     "clone-below": Shape("clone web1 web2"),
     "template": Shape("template web1 web2"),
-    "no-stickiness": Shape("stickiness 0"),
+    "no-stickiness": Shape("stickiness 0", returns=True),
     "utilization": Shape("utilization balanced 3"),
 }
 
@@ -77,15 +79,20 @@ def list_arrivals(log):
 @pytest.mark.parametrize("shape", rows("group", "template"), indirect=True)
 def test_a_move_does_as_well_as_crm_resource(shape, operator, aftermath, lab):
     move = f"crm_resource --move --resource {shape.vm} --node {shape.target}"
-    arrivals, places = run_bare(lab, shape, move, f"crm_resource --clear --resource {shape.vm}")
+    clear = f"crm_resource --clear --resource {shape.vm}"
+    arrivals, places = run_bare(lab, shape, *([move] if shape.returns else [move, clear]))
     with without_trace(lab, aftermath):
         log = Log(lab)
         ended = operator.run("migrate", shape.vm, shape.target, "--yes")
         ended.expect(REFUSED if shape.rebooted else DONE)
+        rest(lab)
+        result = list_arrivals(log), lab.cluster.placement()
+        if shape.returns:
+            operator.run("prefer", shape.vm, shape.target, "--lift", "--yes").expect(DONE)
     assert not log.list_guarded()
     if not shape.rebooted:
         assert (shape.vm, shape.target) in arrivals
-        assert (list_arrivals(log), lab.cluster.placement()) == (arrivals, places)
+        assert result == (arrivals, places)
 
 
 @pytest.mark.parametrize("shape", rows("order-and-colocation"), indirect=True)

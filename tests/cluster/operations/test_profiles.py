@@ -163,6 +163,7 @@ async def test_a_copy(
         aftermath.begin()
     async with connect(TARGET) as backend:
         warned = await is_warned(backend, "web2", TARGET, mishap, journal)
+        returns_to = (await backend.plan(["web2"], TARGET)).verdict.returns_to
         async with moving(backend, "web2", TARGET, journal, DEFAULT_POLICY) as task:
             with held(lab, "web2"):
                 await until(lambda: task.done() or being_copied(backend), "web2 being copied")
@@ -177,7 +178,8 @@ async def test_a_copy(
             lab.wait_online()
         assert "blocked" not in told
         await finish(backend, journal)
-        if "its constraint remains" in told:
+        is_kept = returns_to and found(backend, "web2").constraints
+        if is_kept or "its constraint remains" in told:
             # It would go home by another migration: the operator mends the cause first.
             set_timeout(lab, LONG_ENOUGH_S)
             await clear(backend, "web2", journal)
@@ -193,6 +195,9 @@ async def test_a_copy(
 async def test_vmferry_dies_during_the_copy(
     _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, operator: Operator
 ) -> None:
+    async with connect(TARGET) as backend:
+        await backend.settled()
+        returns_to = (await backend.plan(["web2"], TARGET)).verdict.returns_to
     words = ("migrate", "web2", TARGET, "--yes")
     with held(settled_lab, "web2"), operator.running(*words) as running:
         running.until(lambda: is_copying(settled_lab, "web2"), "the copy")
@@ -201,6 +206,8 @@ async def test_vmferry_dies_during_the_copy(
         await finish(backend, journal)
         assert journal.results.read(backend.cluster)[0].target == TARGET
         assert found(backend, "web2").node == TARGET
+        if returns_to:  # With little stickiness, only the constraint keeps it there.
+            await clear(backend, "web2", journal)
     aftermath.check_harm(set(), Cause.WARNED)
 
 

@@ -27,6 +27,7 @@ class ChangePlan(ProposalSchema, tag="plan", tag_field="event"):
     vm: str | None
     node: str | None
     actions: list[ActionSchema]
+    kept: list[str] | None = None
 
 
 class ChangeEnd(Strict, tag="done", tag_field="event"):

@@ -98,6 +98,7 @@ async def _offer_moves(cli: Invocation, proposal: MoveProposal, past: PastAction
     )
     subject = several if len(vms) > 1 else vm_subject(cli.backend, vms[0])
     document = {"change": "move back", **subject.name, "node": None, **actions_document(proposal)}
+    document["kept"] = [*filter(proposal.plan.keeps, vms)]
     await cli.offer(proposal, document, subject, require_complete=require_all)
 
 
