@@ -1,7 +1,8 @@
 """A VM's bans and its preference: which of them a move removes, and which seem deliberate. Pure.
 
 A move removes only what stands in its way, and an evacuation nothing. A VM has only one
-`cli-prefer` constraint, so its own is displaced by that of a move, and put back afterwards.
+`cli-prefer` constraint, so its own is displaced by that of a move, and put back afterwards. So is
+that of its group, which would weigh as much as the move.
 
 `crm_resource --ban` bans a VM from the node that it leaves. So a VM that is banned from several
 nodes where it never ran, or from a node without its agent, is banned on purpose. SEAPATH's
@@ -107,10 +108,32 @@ def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
     return replace(present, node=move.displaced.node, expires=move.displaced.expires)
 
 
+def as_group(vm: VM) -> VM:
+    """Return the VM's resource group in the form that the functions for constraints take."""
+    return replace(vm, id=vm.group or "", constraints=vm.group_constraints, group_constraints=())
+
+
+def find_owner(cluster: Cluster, name: str) -> VM | None:
+    """Return the VM of this name, or else the group of a VM as `as_group` does."""
+    return cluster.vm(name) or next((as_group(vm) for vm in cluster.vms if vm.group == name), None)
+
+
+def list_preferences(cluster: Cluster, vm: VM) -> list[Constraint]:
+    """Return what `find_preference` finds for the VM and for its group."""
+    owners = (vm, as_group(vm)) if vm.group_constraints else (vm,)
+    return [*filter(None, (find_preference(cluster, each) for each in owners))]
+
+
 def prefers(cluster: Cluster, vm: VM, node: str) -> bool:
-    """Whether the VM's own preference is for this node, and has not expired."""
-    own = find_preference(cluster, vm)
-    return own is not None and own.node == node and is_in_force(cluster, own)
+    """Whether the VM or its group has a preference for this node that has not expired."""
+    preferences = list_preferences(cluster, vm)
+    return any(each.node == node and is_in_force(cluster, each) for each in preferences)
+
+
+def is_group_moved(vm: VM, target: str) -> bool:
+    """Whether a move of the VM displaces the preference of its group."""
+    preferences = (c for c in vm.group_constraints if c.kind is ConstraintKind.PREFER)
+    return any(each.node != target for each in preferences)
 
 
 def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
@@ -137,9 +160,9 @@ def removed_by_move(cluster: Cluster, vm: VM, target: str) -> tuple[Constraint, 
     """The constraints that stand in the way of a move: a ban from the target, and a preference
     that would take the VM away from there."""
     removed = list_bans(vm, target)
-    own = find_preference(cluster, vm)
-    if own is not None and own.node != target and attracts(cluster, own):
-        removed.append(own)
+    for each in list_preferences(cluster, vm):
+        if each.node != target and attracts(cluster, each):
+            removed.append(each)
     return tuple(removed)
 
 
@@ -154,17 +177,25 @@ def attracts(cluster: Cluster, preference: Constraint) -> bool:
 
 def list_constraint_ids(cluster: Cluster) -> frozenset[str]:
     """Those of all bans and preferences."""
-    return frozenset(each.id for vm in cluster.vms for each in vm.constraints)
+    return frozenset(
+        each.id for vm in cluster.vms for each in (*vm.constraints, *vm.group_constraints)
+    )
 
 
-def plan_clearing(cluster: Cluster, vm: VM, target: str, *, is_evacuated: bool = False) -> Command:
-    """Return the edit with which a move will end. It restores the VM's own preference, unless that
-    stands in its way. An evacuation always restores it, since the standby keeps the VM away."""
-    own = find_preference(cluster, vm)
+def plan_clearing(
+    cluster: Cluster, vm: VM, target: str, *, is_evacuated: bool = False
+) -> tuple[Command, ...]:
+    """Return the edits with which a move will end. They restore the preferences of the VM and its
+    group, except one in its way. An evacuation restores both, as the standby keeps the VM away."""
     removed = () if is_evacuated else removed_by_move(cluster, vm, target)
-    if own is None or own.node is None or own in removed:
-        return edit_marks.permanent(constraint_commands.clear_move(vm.id, target))
-    return edit_marks.permanent(constraint_commands.restore_preference(own, target))
+    edits = []
+    for owner in (vm, as_group(vm)) if is_group_moved(vm, target) else (vm,):
+        own = find_preference(cluster, owner)
+        if own is None or own.node is None or own in removed:
+            edits.append(constraint_commands.clear_move(owner.id, target))
+        else:
+            edits.append(constraint_commands.restore_preference(own, target))
+    return tuple(map(edit_marks.permanent, edits))
 
 
 def clearing_own(
@@ -183,7 +214,17 @@ def clearing_own(
         is_restored = each == preference and _find_move(cluster, each) is None
         if each in removed or (is_of_move and not is_restored):
             edits.append(_clear(cluster, vm, each, removed, preference))
+    if of_group := find_group_move(cluster, vm, target):
+        edits.append(_clear(cluster, as_group(vm), of_group, removed))
     return [*map(edit_marks.permanent, edits)]
+
+
+def find_group_move(cluster: Cluster, vm: VM, target: str | None) -> Constraint | None:
+    """Return the constraint that a move to `target` has set on the VM's group, if any."""
+    for each in vm.group_constraints:
+        if (each.kind, each.node) == (ConstraintKind.PREFER, target) and _find_move(cluster, each):
+            return each
+    return None
 
 
 def clearing_only(cluster: Cluster, vm: VM, removed: Collection[Constraint]) -> list[Command]:
@@ -240,15 +281,16 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
         elif keep:
             yield f"{each.id} will point to {target} instead of {home}"
         elif (why := why_on_purpose(vm, each)) is None:
-            yield f"{each.id} is removed: {vm.id} no longer prefers {home}"
+            yield f"{each.id} is removed: {each.vm} no longer prefers {home}"
         else:
             yield (
-                f"{each.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
+                f"{each.id} seems to be intentional ({why}), but is removed: {each.vm} no longer "
                 f"prefers {home}. With --keep, it points to {target} instead"
             )
-    own = find_preference(cluster, vm)
-    if keep and own and own.node != target and not attracts(cluster, own):
-        yield f"{own.id} will point to {target} instead of {own.node or 'the nodes of its rule'}"
+    for each in list_preferences(cluster, vm) if keep else ():
+        if each.node != target and not attracts(cluster, each):
+            home = each.node or "the nodes of its rule"
+            yield f"{each.id} will point to {target} instead of {home}"
     for node, ban in deliberate_bans(vm).items():
         if node != target:
             yield f"{ban.id} remains: it keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.analysis.constraints import find_preference, list_bans, plan_clearing
+from backends.analysis.constraints import find_preference, is_group_moved, list_bans, plan_clearing
 from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.op_history import ran_on_before
 from backends.model.cluster import VM, Cluster
@@ -100,9 +100,12 @@ def move_commands(
         commands += list_move_edits(cluster, targets, keep=keep)
         for name, target in targets.items():
             if not keep:
-                commands.append(plan_clearing(cluster, vms[name], target))
-            elif find_preference(cluster, vms[name]):
+                commands += plan_clearing(cluster, vms[name], target)
+                continue
+            if find_preference(cluster, vms[name]):
                 commands.append(constraint_commands.keep_move(name, target))
+            if is_group_moved(vms[name], target):
+                commands.append(constraint_commands.keep_move(vms[name].group or "", target))
     return tuple(commands)
 
 

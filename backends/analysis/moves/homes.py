@@ -10,9 +10,10 @@ from collections.abc import Iterable, Mapping
 from msgspec import Struct
 
 from backends.analysis.constraints import (
+    as_group,
     attracts,
     find_ban,
-    find_preference,
+    list_preferences,
     prefers,
     still_moved,
 )
@@ -67,8 +68,8 @@ def _find_hold(cluster: Cluster, vm: VM, home: str) -> Stay | None:
 
 
 def _find_wish(cluster: Cluster, vm: VM) -> Constraint | None:
-    """Return the VM's own preference, or else the constraint of a move that is still running."""
-    own = find_preference(cluster, vm)
+    """Return the preference of the VM or its group, or else the constraint of a running move."""
+    own = next(iter(list_preferences(cluster, vm)), None)
     if own is None and vm.id in still_moved(cluster):
         return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
     return own
@@ -78,7 +79,9 @@ def find_drawn_home(cluster: Cluster, node: str) -> dict[str, str]:
     """Return the VMs that their preference would take to this node, each with its present one."""
     places = {}
     for vm in cluster.vms:
-        if vm.node not in (None, node) and prefers(cluster, vm, node) and is_preferred_on(vm, node):
+        if vm.node in (None, node) or not prefers(cluster, vm, node):
+            continue
+        if is_preferred_on(vm, node) or is_preferred_on(as_group(vm), node):
             places[vm.id] = vm.node or ""
     return places
 

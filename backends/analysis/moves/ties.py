@@ -7,9 +7,9 @@ constraint of another one's move, so all of them need their constraints at once.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 
-from backends.analysis.constraints import attracts, deliberate_bans, find_ban
+from backends.analysis.constraints import as_group, attracts, deliberate_bans, find_ban
 from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.text import all_of
 
@@ -47,10 +47,16 @@ def explain_ties(cluster: Cluster, moved: Sequence[str], name: str, node: str) -
         lasting = [each.reason for each in vm.obstacles if each.node == node and not each.needs]
         if ban := deliberate_bans(vm).get(node):
             lasting.append(f"{ban.id} bans it from there")
+        if ban := find_ban(cluster, as_group(vm), node):
+            lasting.append(f"{ban.id} bans its group from there")
         if lasting:
             return f"it must run on the same node as {vm.id}, which cannot go there ({lasting[0]})"
     others = [vm for vm in tied if vm.id not in moved]
-    reasons = {vm.id: why for vm in others for why in _list_holds(cluster, vm, node)}
+    moved_groups = {vm.group for vm in map(cluster.vm, moved) if vm}
+    groups = [as_group(vm) for vm in others if vm.group not in (None, *moved_groups)]
+    reasons = {
+        each.id: why for each in (*others, *groups) if (why := _find_hold(cluster, each, node))
+    }
     if not reasons:
         return None
     names = ",".join((*moved, *(vm.id for vm in others)))
@@ -61,12 +67,11 @@ def explain_ties(cluster: Cluster, moved: Sequence[str], name: str, node: str) -
     )
 
 
-def _list_holds(cluster: Cluster, vm: VM, node: str) -> Iterator[str]:
-    """Yield what keeps a VM from a node unless it has a move of its own."""
-    if vm.is_stuck:
-        yield f"the resource-stickiness of {vm.id} is INFINITY"
+def _find_hold(cluster: Cluster, vm: VM, node: str) -> str | None:
+    """Return what keeps a VM or group from a node unless it has a move of its own."""
+    if ban := find_ban(cluster, vm, node):
+        return f"{ban.id} bans {vm.id} from {node}"
     for each in vm.constraints:
         if each.kind is ConstraintKind.PREFER and each.node != node and attracts(cluster, each):
-            yield f"{each.id} keeps {vm.id} on {each.node or 'another node'}"
-    if ban := find_ban(cluster, vm, node):
-        yield f"{ban.id} bans {vm.id} from {node}"
+            return f"{each.id} keeps {vm.id} on {each.node or 'another node'}"
+    return f"the resource-stickiness of {vm.id} is INFINITY" if vm.is_stuck else None

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence, Sized
 
-from backends.analysis.constraints import deliberate_bans, describe, prefers, why_on_purpose
+from backends.analysis.constraints import (
+    as_group,
+    deliberate_bans,
+    describe,
+    find_ban,
+    prefers,
+    why_on_purpose,
+)
+from backends.analysis.health.lifting import advise_on_constraint
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import advise_on_libvirt, is_banned, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
@@ -118,6 +126,9 @@ def _find_objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]
     """Yield why the VM cannot be moved to this node in particular."""
     if vm.node == node:
         yield f"{vm.id} is already on {node}"
+    elif (ban := find_ban(cluster, as_group(vm), node)) is not None:
+        lift = advise_on_constraint(cluster, ban)
+        yield f"{ban.id} keeps the group of {vm.id} off {node}: remove it first with {lift}"
     elif (ban := deliberate_bans(vm).get(node)) is not None:
         purpose = f"apparently on purpose ({why_on_purpose(vm, ban)})"
         lift = in_shell(str(constraint_commands.clear_move(vm.id, node)), cluster.shell)
@@ -290,11 +301,9 @@ def _why_not_there(
     there = [each for each in known if each.node == node]
     # That a tied VM is not there yet is no cause, since it would move along.
     causes = [each for each in there if each.needs not in cluster.tied_to(vm)]
-    keeps = "; ".join(dict.fromkeys(each.reason for each in causes))
-    if not keeps:
-        keeps = explain_ties(cluster, moved or [vm], vm, node) or ""
-    if not keeps:
-        keeps = "; ".join(dict.fromkeys(each.reason for each in there))
+    keeps = "; ".join(dict.fromkeys(each.reason for each in causes or there))
+    if all(each.needs for each in causes):
+        keeps = explain_ties(cluster, moved or [vm], vm, node) or keeps
     if not keeps:
         keeps = _describe_awaited_fencing(cluster) or "a constraint or dependency prevents it"
     refusal = f"Pacemaker would not move {vm} to {node}: {keeps}"

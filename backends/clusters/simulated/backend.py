@@ -21,7 +21,7 @@ from backends.backend import Backend, CommandResult, Console
 from backends.clusters.simulated import cib, scenarios
 from backends.clusters.simulated import losses as predict_losses
 from backends.clusters.simulated import probes as probe_output
-from backends.clusters.simulated.commands import OLD
+from backends.clusters.simulated.commands import OLD, list_argvs
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.mains import restore_power
@@ -149,9 +149,12 @@ class SimulatedBackend(Backend):
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         with self.commands.record(self.queried_node(), "crm_simulate --run --xml-pipe") as recorder:
             await self.pause(_SIMULATE_S)
-            actions = self.world.simulate([command.argv for command in commands])
+            actions = self.world.simulate(self._list_argvs(commands))
             recorder.exit_status = 0
         return actions
+
+    def _list_argvs(self, commands: Sequence[Command]) -> list[Sequence[str]]:
+        return [argv for each in commands for argv in list_argvs(self.world.state, each)]
 
     async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
         with self.commands.record(self.queried_node(), "crm_simulate --run --xml-pipe") as recorder:
@@ -163,7 +166,7 @@ class SimulatedBackend(Backend):
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]
     ) -> Mapping[FailedOperation, tuple[Action, ...]]:
-        argvs = [command.argv for command in commands]
+        argvs = self._list_argvs(commands)
         found: dict[FailedOperation, tuple[Action, ...]] = {}
         with self.commands.record(self.queried_node(), "crm_simulate --op-fail") as recorder:
             for failed in failures:

@@ -233,7 +233,7 @@ def delete(state: State, element: Element) -> list[Guest]:
         return [guest]
     gone = [c for c in state.constraints if (element.tag, c.id) == (_LOCATION, element.get("id"))]
     state.constraints = [each for each in state.constraints if each not in gone]
-    return [state.guests[each.vm] for each in gone if each.vm in state.guests]
+    return [guest for each in gone for guest in _list_guests(state, each.vm)]
 
 
 def _operation(state: State, operation: Element) -> list[Guest] | None:
@@ -284,11 +284,18 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
 def _preferences(state: State, constraints: Element) -> list[Guest] | None:
     """Add constraints. One with the id of an existing one replaces it."""
     wanted = list(map(_location, constraints))
-    if any(each.vm not in state.guests for each in wanted):
+    if not all(_list_guests(state, each.vm) for each in wanted):
         return None
     ids = {each.id for each in wanted}
     state.constraints = [each for each in state.constraints if each.id not in ids] + wanted
-    return [state.guests[each.vm] for each in wanted]
+    return [guest for each in wanted for guest in _list_guests(state, each.vm)]
+
+
+def _list_guests(state: State, name: str) -> list[Guest]:
+    """Return the VM of this name, or that of this group."""
+    if name in state.guests:
+        return [state.guests[name]]
+    return [guest for guest in state.guests.values() if guest.group == name]
 
 
 def _location(element: Element) -> Location:

@@ -15,7 +15,9 @@ from backends.clusters.simulated.op_history import delete_history
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
+from backends.model.commands.constraint_commands import move_together
 from backends.model.commands.definition_commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
+from backends.model.plan import Command, Edit
 from backends.model.replace import replace
 from backends.model.shutdown import SHUTDOWN
 from backends.model.update import START as START_UPDATE
@@ -136,6 +138,9 @@ def _other_resource(state: State, options: dict[str, str]) -> CommandResult:
     name = options["resource"]
     if not any(each.id == name for each in resources.resources(state)):
         return _no(NO_SUCH, f"Resource '{name}' not found")
+    member = next((each for each in state.guests.values() if each.group == name), None)
+    if member is not None and "clear" in options:
+        return _clear(state, member, options)
     if options.keys() & {"refresh", "cleanup"}:
         return CommandResult(OK)  # it never fails, and is where it is believed to be
     set_, deleted = options.get("set-parameter"), options.get("delete-parameter")
@@ -164,6 +169,18 @@ def _move(state: State, guest: Guest, options: dict[str, str]) -> CommandResult:
 def prefer(vm: str, node: str) -> Location:
     """The constraint that a move sets."""
     return Location(f"cli-prefer-{vm}", vm, node, ConstraintKind.PREFER)
+
+
+def list_argvs(state: State, command: Command) -> list[Sequence[str]]:
+    """The command, and the move of a group that belongs to it if it is the edit of a move."""
+    argvs: list[Sequence[str]] = [command.argv]
+    edit = command.edit or Edit()
+    preferences = {c.vm: c.node for c in state.constraints if c.kind is ConstraintKind.PREFER}
+    for vm, node in zip(edit.moves, edit.targets, strict=False):
+        group = state.guests[vm].group if vm in state.guests else None
+        if group is not None and preferences.get(group, node) != node:
+            argvs.append(move_together({group: node}).argv)
+    return argvs
 
 
 def moved(constraints: Sequence[Location], prefer: Location) -> list[Location]:
@@ -212,7 +229,7 @@ def _clear(state: State, guest: Guest, options: dict[str, str]) -> CommandResult
     left = [
         c
         for c in state.constraints
-        if c.vm != guest.id or node not in (None, c.node) or c.node not in state.hosts
+        if c.vm != options["resource"] or node not in (None, c.node) or c.node not in state.hosts
     ]
     if len(left) == len(state.constraints):
         return CommandResult(OK)

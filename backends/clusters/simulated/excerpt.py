@@ -37,7 +37,7 @@ class SettledVMs:
 def _settled(state: State, moving: Collection[str]) -> Mapping[str, Mapping[str, Guest]]:
     related: set[str | None] = {*moving, *(each.vm for each in state.constraints)}
     for each in state.guests.values():
-        if each.colocated_with or each.apart_from or each.after or each.preferences:
+        if each.colocated_with or each.apart_from or each.after or each.preferences or each.group:
             related |= {each.id, each.colocated_with, each.apart_from, *each.after}
     able = {host.name for host in state.hosts.values() if host.can_host}
     found: defaultdict[str, dict[str, Guest]] = defaultdict(dict)

@@ -218,9 +218,11 @@ def _scores(state: State, constraints: Iterable[Location]) -> dict[str, dict[str
             source = guest.activity.source if guest.activity is not None else None
             ends = filter(None, (guest.host, guest.half_on, source))
             scores[leader] = scores.get(leader, {}) | dict.fromkeys(ends, INFINITY)
+    members = {g.group: g.id for g in state.guests.values() if g.group}
     for constraint in constraints:
         score = INFINITY if constraint.kind is ConstraintKind.PREFER else -INFINITY
-        for vm in (constraint.vm, leaders.get(constraint.vm)):
+        name = members.get(constraint.vm, constraint.vm)
+        for vm in (name, leaders.get(name)):
             if vm is not None:
                 own = scores.setdefault(vm, {})
                 banned = own.get(constraint.node, 0) <= -INFINITY

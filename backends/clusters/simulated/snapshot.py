@@ -301,7 +301,8 @@ def build_vm(state: State, guest: Guest) -> VM:
         memory_bytes=memory_bytes,
         resident_bytes=resident_bytes,
         cpu_percent=cpu_percent,
-        constraints=_list_constraints(state, guest),
+        constraints=_list_constraints(state, guest.id),
+        group_constraints=_list_constraints(state, guest.group) if guest.group else (),
         migrate_to_timeout_s=guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_from_timeout_s=guest.migrate_from_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_to_on_fail=guest.on_fail or "restart",
@@ -339,11 +340,9 @@ def _get_own_managed(guest: Guest) -> str | None:
     return None
 
 
-def _list_constraints(state: State, guest: Guest) -> tuple[Constraint, ...]:
-    """List the location constraints of the VM."""
-    return tuple(
-        [_build_constraint(state, each) for each in state.constraints if each.vm == guest.id]
-    )
+def _list_constraints(state: State, name: str) -> tuple[Constraint, ...]:
+    """List the location constraints of a VM or a group."""
+    return tuple([_build_constraint(state, each) for each in state.constraints if each.vm == name])
 
 
 def _list_sightings(state: State, guest: Guest) -> tuple[str, ...]:

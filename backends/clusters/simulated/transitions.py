@@ -19,7 +19,8 @@ def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iter
         hosts = {name: replace(host) for name, host in state.hosts.items()}
         before = replace(state, meta=dict(state.meta), hosts=hosts)
         for command in step:
-            commands.execute(state, command.argv)
+            for argv in commands.list_argvs(state, command):
+                commands.execute(state, argv)
             operations.end_probes(state)
         yield drop_pending(_decide_without_history(state, step), pending)
         actions = (*_decide(state), *resources.starts_and_stops(before, state))

@@ -19,7 +19,7 @@ from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, Stage, State
 from backends.clusters.simulated.transition_log import TransitionLog
 from backends.clusters.simulated.transitions import copy_for_commands, has_recovery
-from backends.model.cluster import Cluster, StaleSource
+from backends.model.cluster import Cluster, ConstraintKind, StaleSource
 from backends.model.plan import Action, ActionKind, FailedOperation, Prediction
 
 TICK_S = 0.25
@@ -136,7 +136,10 @@ class World:
         """What moving these VMs to the node would do, and what removing their constraints
         afterwards would do. Constraints in `kept` are not removed."""
         now = scheduler.present(self.state)
-        constraints = list(now.constraints)
+        groups = {self.state.guests[vm].group for vm in vms}
+        constraints = [
+            c for c in now.constraints if c.vm not in groups or c.kind is ConstraintKind.BAN
+        ]
         for vm in vms:
             constraints = commands.moved(constraints, commands.prefer(vm, node))
         idle = scheduler.decide(self.state, now)

@@ -112,7 +112,8 @@ class _DryRun:
     def _add_clear(self, step: Sequence[Command], cleared: Sequence[str]) -> None:
         """Add the CIB patch that removes these VMs' move constraints and reverts their temporary
         migration settings."""
-        records = [record for record in self._list_own_records() if record.cause in cleared]
+        names = {*cleared, *(vm.id for vm in self._cluster.vms if vm.group in cleared)}
+        records = [record for record in self._list_own_records() if record.cause in names]
         # A VM that migrates again still needs its safeguards.
         spent = [record for record in records if self._trips[record.cause] < 2]
         self._write((*step, *self._list_guards(self._unguarded)), reverted=spent)

@@ -22,6 +22,7 @@ from backends.model.record import CREATED, MAINTENANCE, PARAMETERS, TURN, Record
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
+from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import node_of
 from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered
 from backends.pacemaker.xml import parse
@@ -67,6 +68,8 @@ class Editor:
             raise BadAnswer("the CIB has no constraints section")
         old, self._before = [*constraints.iterchildren("*")], {}
         whole = deepcopy(configuration) if any(map(_reaches_anywhere, edits)) else None
+        of_groups = [move for edit in edits for move in list_group_moves(self._root, edit)]
+        edits = [*edits, *of_groups]
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
@@ -87,6 +90,8 @@ class Editor:
             changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
             for name, before in sorted(self._before.items()):
                 after = self._resources[name]
+                for member in [*before.iterchildren(*_RESOURCES)]:  # It has its own changes.
+                    before.replace(member, deepcopy(self._resources[member.get("id", "")]))
                 changes += patches.find_changes(before, after, patches.path_of(after))
         if not changes:
             return None

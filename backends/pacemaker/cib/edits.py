@@ -16,6 +16,7 @@ from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib import records
+from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.cib.stickiness import lower_stickiness
@@ -30,6 +31,7 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
     for command in commands:
         lower_stickiness(cib, command.edit.moves if command.edit else ())
+        apply_commands(cib, list_group_moves(cib, command))
         match command.argv:
             case ("crm_resource", *_):
                 _apply_crm_resource(cib, command)

@@ -14,11 +14,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 
+from backends.analysis.moves.ties import group_vms
 from backends.model.cluster import Obstacle
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.colocations import Colocation, Members, colocations, missing_tickets
-from backends.pacemaker.cib.dependencies import read_dependencies
+from backends.pacemaker.cib.dependencies import read_dependencies, read_ties
 from backends.pacemaker.cib.locations import (
     current_obstacles,
     is_cli_constraint,
@@ -88,6 +89,7 @@ def obstacles(
     for vm, obstacle in (
         *current_obstacles(configured, members),
         *_inherited_bans(configured, members),
+        *_restrictions_of_tied(configured, members),
         *failures.obstacles(configured, ended),
         *(
             (vm, Obstacle(node, why, is_of_ticket=True))
@@ -137,6 +139,29 @@ def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tu
                 is_lasting = not ban.promoted and not is_cli_constraint(ban.id)
                 for node in ban.banned:
                     yield vm, Obstacle(node, why, is_of_location=is_lasting)
+
+
+def _restrictions_of_tied(
+    configured: ResolvedConfig, members: Members
+) -> Iterator[tuple[str, Obstacle]]:
+    """What holds a service, such as an address, also holds the VMs that it must run with."""
+    ties = group_vms(read_ties(configured.root, members, mandatory=True))
+    if not ties:
+        return
+    vms = {each.id for each in configured.primitives() if KNOWN.runs_a_domain(each.agent)}
+    tied_vms = {name: vms.intersection(tie) for tie in ties for name in tie if name not in vms}
+    graph = read_dependencies(configured.root, members)
+    for each in read_restrictions(configured, members, tied_vms) if tied_vms else ():
+        if not vms.isdisjoint(members[each.resource]):
+            continue  # It is a constraint of a VM too.
+        reasons = dict.fromkeys(each.banned, "bans from there")
+        for node in configured.nodes.keys() - each.preferred if each.preferred else ():
+            reasons.setdefault(node, f"keeps on {' or '.join(each.preferred)}")
+        for vm in tied_vms[each.primitives[0]]:
+            if not each.preferred and each.restricts(graph.colocated_with(vm)):
+                continue  # `_inherited_bans` names it.
+            for node, how in reasons.items():
+                yield vm, Obstacle(node, f"it must run with {each.resource}, which {each.id} {how}")
 
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:

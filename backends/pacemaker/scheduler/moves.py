@@ -22,6 +22,7 @@ from backends.model.plan import BLOCKED, Action, ActionKind, Command, Prediction
 from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker import xml_repair
 from backends.pacemaker.cib.edits import apply_commands
+from backends.pacemaker.cib.group_moves import find_group_preferences
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.xml import cib_version, errors_of, flag, parse
@@ -170,6 +171,8 @@ def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str])
         name = location.get("id", "")
         if location.get("rsc") in vms and is_cli_constraint(name) and name not in kept:
             constraints.remove(location)
+    for location in {*find_group_preferences(root, vms).values()}:
+        constraints.remove(location)
     lower_stickiness(root, vms)
     return root
 

@@ -9,7 +9,14 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Iterator
 
-from backends.analysis.constraints import attracts, clearing_only, clearing_own, find_preference
+from backends.analysis.constraints import (
+    as_group,
+    attracts,
+    clearing_only,
+    clearing_own,
+    find_group_move,
+    find_preference,
+)
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import runs_on_after_failure
 from backends.journal.intents import RescueIntent
@@ -111,7 +118,7 @@ def _list_suspension(intent: RescueIntent, cluster: Cluster) -> list[Command]:
         return []
     if is_wanted_elsewhere(vm, intent.target):
         return []  # The pin is there already, or somebody has moved the VM.
-    for owner in (vm, _as_group(vm)):
+    for owner in (vm, as_group(vm)):
         home = _find_home(cluster, intent, owner)
         if home is not None and attracts(cluster, home):
             return [suspend_preference(vm.id, node, home)]
@@ -136,16 +143,11 @@ def _find_home(cluster: Cluster, intent: RescueIntent, owner: VM) -> Constraint 
     return own if own in owner.constraints else None
 
 
-def _as_group(vm: VM) -> VM:
-    """Return the VM's resource group in the form that the functions for constraints take."""
-    return replace(vm, id=vm.group or "", constraints=vm.group_constraints)
-
-
 def list_site_constraints(cluster: Cluster, name: str) -> list[Constraint]:
     """Return the bans and preferences of a VM and its group, without those of recorded moves."""
     vm = require_vm(cluster, name)
     found = []
-    for owner in (vm, _as_group(vm)):
+    for owner in (vm, as_group(vm)):
         found += [each for each in owner.constraints if each.kind is ConstraintKind.BAN]
         if (preference := find_preference(cluster, owner)) is not None:
             found.append(preference)
@@ -165,7 +167,10 @@ def describe_removed(before: Iterable[Constraint], cluster: Cluster, name: str) 
 def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     """Return the CIB edits that remove a move's location constraints from the VM's resource
     group."""
-    group = _as_group(require_vm(cluster, intent.vm))
+    vm = require_vm(cluster, intent.vm)
+    if intent.shown is None and find_group_move(cluster, vm, intent.target):
+        return []  # It stays or goes with the constraint of the VM's own move.
+    group = as_group(vm)
     is_unplanned_guard = intent.kind == RescueMode.GUARD and intent.shown is None
     if is_unplanned_guard and find_preference(cluster, group) in group.constraints:
         return []  # No move has set it.

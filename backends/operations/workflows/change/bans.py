@@ -144,10 +144,13 @@ def plan_again(
 ) -> Change | None:
     """Plan to restore a removed ban or preference; `None` if it has expired, or if a constraint
     other than `replaced` has its id."""
-    vm, end = cluster.vm(removed.vm), parse_expiry(removed)
+    # The change of a group's constraint is followed on one of its VMs.
+    vm = next((each for each in cluster.vms if removed.vm in (each.id, each.group)), None)
+    end = parse_expiry(removed)
     if vm is None or removed.node is None or not is_in_force(cluster, removed):
         return None
-    present = next((each for each in vm.constraints if each.id == removed.id), None)
+    constraints = (*vm.constraints, *vm.group_constraints)
+    present = next((each for each in constraints if each.id == removed.id), None)
     if present == removed or present not in (None, replaced):
         return None
     kind = ChangeKind.BAN if removed.kind is ConstraintKind.BAN else ChangeKind.PREFER

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
+from backends.analysis.constraints import as_group
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import Call, operation_key
 from backends.analysis.states import standing_text
@@ -128,9 +129,15 @@ def _is_banned(vm: VM, node: str) -> bool:
     return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
 
 
+def _is_at_home(vm: VM, node: str) -> bool:
+    """Return whether the VM or its group prefers this node, and the VM runs on no other."""
+    is_preferred = is_preferred_on(vm, node) or is_preferred_on(as_group(vm), node)
+    return is_preferred and set(vm.nodes) <= {node}
+
+
 _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
     Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
-    Outcome.PREFERRED: lambda vm, node: is_preferred_on(vm, node) and set(vm.nodes) <= {node},
+    Outcome.PREFERRED: _is_at_home,
     Outcome.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
     Outcome.ALLOWED: lambda vm, node: not _is_banned(vm, node),
 }

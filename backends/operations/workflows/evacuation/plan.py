@@ -76,8 +76,8 @@ class EvacuatedVM(Struct, frozen=True):
     """The nodes where it ran before, as far as Pacemaker remembers."""
     shutdown_limit_s: float | None = None
     """How long its guest has to shut down if it is stopped."""
-    clear: Command | None = None
-    """Removes the constraint of its move."""
+    clears: tuple[Command, ...] = ()
+    """Remove the constraints of its move."""
     is_elsewhere: bool = False
     """Whether it runs on another node, and is stopped because of those that leave."""
     loses_data: bool = False
@@ -249,7 +249,7 @@ class EvacuationPlan(Struct, frozen=True):
             without_move = [each for each in self.vms if each.target is None]
             due += _list_history_cleanups(without_move, way)
             due.append(standby)
-        due += (each.clear for each in self.vms if each.target and each.clear)
+        due += (clear for each in self.vms if each.target for clear in each.clears)
         due += constraint_commands.unpin(self.pins)
         return tuple(due)
 
@@ -415,7 +415,7 @@ def _plan_vm(
         why=None if fate is Outcome.LIVE else why,
         advice=advice,
         shutdown_limit_s=vm.shutdown_limit_s,
-        clear=None if target is None else plan_clearing(cluster, vm, target, is_evacuated=True),
+        clears=() if target is None else plan_clearing(cluster, vm, target, is_evacuated=True),
         alone=needs_own_batch(vm),
         stayed_on=tuple(sorted(earlier_nodes)),
     )

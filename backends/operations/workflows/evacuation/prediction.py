@@ -14,7 +14,7 @@ from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, edit_marks, node_commands
 from backends.model.errors import Refused
 from backends.model.overview import NO_EDITS, PlanEdits
-from backends.model.plan import Action
+from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.checks.on_fail_block import protections, with_on_fail_block
@@ -149,10 +149,9 @@ async def _predict_end(
     steps += [constraint_commands.moves(targets), node_commands.standby(node, on=True)]
     in_standby = await predict_side_effects(backend, steps)
     cluster = backend.cluster
-    clears = [
-        plan_clearing(cluster, require_vm(cluster, vm), target, is_evacuated=True)
-        for vm, target in targets.items()
-    ]
+    clears: list[Command] = []
+    for vm, target in targets.items():
+        clears += plan_clearing(cluster, require_vm(cluster, vm), target, is_evacuated=True)
     steps += edit_marks.together("clear", (*clears, *constraint_commands.unpin(pins)))
     cleared = await predict_side_effects(backend, steps)
     return _list_new_actions(in_standby, moves), _list_new_actions(cleared, in_standby)

@@ -11,6 +11,7 @@ from backends.analysis.constraints import (
     clearing_all,
     clearing_only,
     clearing_own,
+    find_owner,
     find_preference,
     why_on_purpose,
 )
@@ -91,7 +92,7 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     cluster = context.backend.cluster
     require_readable(cluster, name)
     abandoned = find_abandoned(cluster, name)
-    vm = cluster.vm(name) if abandoned else require_vm(cluster, name)
+    vm = find_owner(cluster, name) if abandoned else require_vm(cluster, name)
     _require_at_rest(context, name)
     causes = (cluster.vm(each.cause) for each in abandoned if name in (each.resource, each.cause))
     for cause in filter(None, causes):
@@ -225,9 +226,10 @@ async def _choose_edits(
     actions = await predict_side_effects(backend, (*releases, *edits), at_once=True)
     of_others: list[Command] = []
     for record in abandoned:
-        other = backend.cluster.vm(record.resource)
+        other = find_owner(backend.cluster, record.resource)
         if record.prefers and other is not None and other != vm:
             of_others += clearing_own(backend.cluster, other, record.prefers)
+    of_others = [each for each in dict.fromkeys(of_others) if each not in edits]
     if of_others:
         everything = (*releases, *edits, *of_others)
         if await predict_side_effects(backend, everything, at_once=True) == actions:

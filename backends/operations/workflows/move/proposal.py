@@ -298,7 +298,8 @@ def _add_commands(
     effects = [*options.in_place.describe(cluster)]
     if homes := [f"{vm} for {node}" for vm, node in targets.items() if vm in options.going_home]:
         effects.append(Remark(f"This restores the preference of {some_of(homes)}."))
-    briefing = draft.briefing.plus(effects=effects, warnings=warnings)
+    # The VMs of one group share its preference.
+    briefing = draft.briefing.plus(effects=effects, warnings=dict.fromkeys(warnings))
     commands = (*preparations, *moves)
     return replace(
         draft,

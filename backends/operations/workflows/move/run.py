@@ -226,7 +226,8 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
             if vm is None or vm.id in kept:
                 continue
             if move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
-                edits.append(keep_move(vm.id, move.target))
+                records = _list_move_records(run, move)
+                edits += [keep_move(each.resource, move.target) for each in records]
             else:
                 # What stood in the way of a move stays if the VM has not arrived.
                 removed = move.removed if _has_arrived(cluster, move) else ()
@@ -267,13 +268,20 @@ def _is_left_as_it_is(run: Run, move: MoveIntent) -> bool:
     """Return whether the end of this move changes neither its constraint nor its VM's record."""
     if not move.keep:
         return False
-    record = next((r for r in run.records if r.resource == move.vm and r.prefers), None)
-    if record is None:
+    records = _list_move_records(run, move)
+    if not records:
         vm = run.cluster.vm(move.vm)
         return vm is not None and vm.node == move.target
     # An evacuation removes its constraints itself. Any other move has a record only to restore the
     # preference that it displaces.
-    return record.evacuates is not None or record.displaced is None
+    return all(each.evacuates is not None or each.displaced is None for each in records)
+
+
+def _list_move_records(run: Run, move: MoveIntent) -> list[Record]:
+    """Return the records of the constraints that this move has set on its VM and on its group."""
+    vm = run.cluster.vm(move.vm)
+    owners = (move.vm, vm.group if vm else None)
+    return [each for each in run.records if each.resource in owners and each.prefers]
 
 
 def _list_failed_ahead(run: Run, cluster: Cluster, vm: VM) -> list[str]:

@@ -14,7 +14,7 @@ from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
-from backends.model.cluster import VM, Cluster, ConstraintKind
+from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, history_commands
 from backends.model.errors import MoveRefused, Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan, Prediction, Verdict, VerdictKind
@@ -35,9 +35,10 @@ def make_intent(run: Run, plan: Plan, item: QueueItem) -> MoveIntent:
         raise Refused("; ".join(plan.verdict.reasons))
     vm = require_vm(run.cluster, item.vm)
     removed = removed_by_move(run.cluster, vm, plan.node)
-    if plan.keep:  # The preference is replaced rather than removed.
-        bans = tuple(each for each in removed if each.kind is ConstraintKind.BAN)
-        removed = bans if item.move.permanent else ()
+    preference = find_preference(run.cluster, vm)
+    if plan.keep:  # The VM's preference is replaced rather than removed.
+        others = tuple(each for each in removed if each != preference)
+        removed = others if item.move.permanent else ()
     require_known(vm.id, [each.id for each in removed], run.constraints)
     return MoveIntent(
         vm=vm.id,
@@ -48,7 +49,7 @@ def make_intent(run: Run, plan: Plan, item: QueueItem) -> MoveIntent:
         calls=calls(vm),
         keep=plan.keep,
         removed=removed,
-        preference=find_preference(run.cluster, vm),
+        preference=preference,
         queued_at=item.queued_at,
         undoes=item.move.undoes,
     )
@@ -140,7 +141,7 @@ async def plan_together(
         return None
     steps = [[constraint_commands.moves(places)]]
     if not keep:
-        steps.append([plan_clearing(cluster, vm, places[vm.id]) for vm in vms])
+        steps.append([edit for vm in vms for edit in plan_clearing(cluster, vm, places[vm.id])])
     actions = chain.from_iterable(await backend.simulate_states(steps))
     return _plan_from_actions(cluster, places, actions, keep=keep)
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import find_ban, find_preference
+from backends.analysis.constraints import find_ban, list_preferences
 from backends.analysis.moves.batches import move_commands, with_history_cleared
 from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided
 from backends.analysis.moves.placement import sort_largest_first
@@ -238,7 +238,7 @@ def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[Step]) ->
     """Return the change that starts a VM on this node, unless its own constraints choose one.
     `undo`: the steps that revert its shutdown."""
     known = cluster.vm(vm)
-    if known and (find_preference(cluster, known) or find_ban(cluster, known, node)):
+    if known and (list_preferences(cluster, known) or find_ban(cluster, known, node)):
         return Change(ChangeKind.START, tuple(undo), vm=vm)
     steps = (
         Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
