@@ -43,5 +43,5 @@ def test_the_advice_starts_what_was_shut_down_and_keeps_the_ban(needed, disabled
 
 def test_a_refused_start_names_the_vm_that_has_to_start_first():
     step = Step(resource_commands.delete_meta("web", "target-role"), Outcome.RUNNING)
-    change = Change(ChangeKind.START, "web", (step,))
+    change = Change(ChangeKind.START, vm="web", node="", steps=(step,))
     assert "`vmferry start db`" in why_no_effect(cluster_with_web_that_needs("db"), change, ())
