@@ -363,9 +363,11 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
 
 
 async def test_last_line_names_the_node_to_which_a_vm_returned(context):
-    reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
+    proposal = await propose_move(context, ["vpn"], "charlie", MoveOptions(may_return=True))
+    last_line = "vpn is running on alpha, not on charlie; before that, it was on charlie"
+    with pytest.raises(WorkflowFailed, match=last_line):
+        await confirm_and_run(proposal)
     assert place(context.backend, "vpn") == "alpha"
-    assert reports[-1].text == "vpn is running on alpha; before that, it was on charlie"
 
 
 @pytest.mark.parametrize("minutes", [0, 12])
@@ -399,7 +401,10 @@ async def test_a_queue_passes_on_reports_about_a_vm_that_is_not_in_it(context):
     """The companion returns with vpn, to a node where its history has to be deleted first."""
     context.backend.world.guest("web1").colocated_with = "vpn"
     context.backend.world.guest("vpn").preferences = {"alpha": 1000}
-    reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
+    proposal = await propose_move(context, ["vpn"], "charlie", MoveOptions(may_return=True))
+    reports = []
+    with pytest.raises(WorkflowFailed, match="not on charlie"):
+        await run_proposal(proposal, proposal.stakes.full_consent, reports.append)
     assert any(each.vm == "web1" and "history" in each.text for each in reports)
     assert [place(context.backend, vm) for vm in ("vpn", "web1")] == ["alpha", "alpha"]
 
