@@ -76,7 +76,12 @@ class Call:
         reports = [each["text"] for each in self.documents if each["event"] == "progress"]
         if self.code == 0 and reports:
             return reports[-1]
-        return " ".join(self.stderr.rpartition("vmferry: ")[2].split())
+        _, complaint, words = self.stderr.rpartition("vmferry: ")
+        return " ".join(words.split()) if complaint else self.last_line
+
+    @property
+    def last_line(self) -> str:
+        return self.stderr.strip().rpartition("\n")[2]
 
     @property
     def consent(self) -> set[str]:

@@ -51,7 +51,7 @@ def draw_steps(
     mishaps: bool = False,
 ) -> Iterator[str]:
     """Endless steps. Each makes sense in the state that the one before has left."""
-    followed = set()
+    followed, tried, last = set(), set(), None
     while True:
         if command := _draw_advice(random, listen(), followed):
             followed.add(command)
@@ -64,8 +64,12 @@ def draw_steps(
             *_list_moves(random, nodes, state),
             *_list_mishaps(random, nodes, state, MISHAPS if mishaps else (CTRL_C,)),
         ]
-        weights, texts = zip(*episodes, strict=True)
-        for step in random.choices(texts, weights)[0].split(", "):
+        # What was refused is refused again as long as nothing changes.
+        if (state.configuration, state.processes) != last:
+            last, tried = (state.configuration, state.processes), set()
+        weights, texts = zip(*(each for each in episodes if each[1] not in tried), strict=True)
+        tried.add(episode := random.choices(texts, weights)[0])
+        for step in episode.split(", "):
             if step.startswith(HAND):
                 yield step
             elif not _is_pointless(step, look()):
@@ -114,7 +118,7 @@ def _list_changes(
 ) -> Iterator[Episode]:
     """List the commands whose purpose is not to move a guest."""
     configuration = state.configuration
-    yield 1.5, f"{random.choice(('stop', 'restart', 'refresh'))} {random.choice(others)}"
+    yield 1, f"{random.choice(('stop', 'restart', 'refresh'))} {random.choice(others)}"
     yield 1, f"shutdown-cluster{random.choice(('', ' --until guests'))}, start-cluster"
     yield 0.5, "balance"
     if not (running := _list_running(state)):
@@ -122,10 +126,10 @@ def _list_changes(
     vm, other = random.choices(running, k=2)
     source = state.processes[vm][0]
     vms = random.choice((vm, vm, ",".join(dict.fromkeys((vm, other)))))
-    yield 1.5, f"refresh {vm}"
+    yield 1, f"refresh {vm}"
     yield 1, f"{HAND} fail {vm} {source}, cleanup {vm}"
     yield 0.5, f"{HAND} fail {vm} {source}"
-    yield 3, f"{random.choice(('stop', 'restart', 'restart', 'unmanage'))} {vms}"
+    yield 2.5, f"{random.choice(('stop', 'restart', 'restart', 'unmanage'))} {vms}"
     yield 0.7, f"{random.choice(('stop', 'unmanage', 'maintenance'))} {vm}, undo"
     yield 0.7, f"{CTRL_C} {AT_ONCE} {random.choice(('restart', 'refresh', 'stop'))} {vm}"
     yield 1, f"maintenance {random.choice((vm, source))}"
@@ -147,10 +151,10 @@ def _list_moves(random: Random, nodes: Sequence[str], state: Observation) -> Ite
     several = ",".join(random.sample(neighbours, random.randint(1, len(neighbours))))
     lifetime = random.choice(("", " --for 2h"))
     undo = random.choice(("", "", ", undo"))
-    yield 4, f"move {vm} {target}{random.choice(('', '', '', ' --keep'))}{undo}"
+    yield 5, f"move {vm} {target}{random.choice(('', '', '', ' --keep'))}{undo}"
     yield 4, f"move {several} {target}{undo}"
     yield 2.5, f"{random.choice((f'ban {vm} {source}', f'prefer {vm} {target}'))}{lifetime}{undo}"
-    yield 5, f"evacuate {source}{random.choice(('', '', '', ' --standby'))}"
+    yield 6, f"evacuate {source}{random.choice(('', '', '', ' --standby'))}"
     yield 0.5, f"{HAND} move {vm} {target}"
     yield 1.5, f"{HAND} slow-move {vm} {target}, abort {vm}"
     scope = random.choice(("cluster", vm))

@@ -7,6 +7,7 @@ import shutil
 import signal
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -152,6 +153,11 @@ def _begin(script: Script, program: Path) -> Iterator[_Trial]:
         yield _Trial(lab, script, program)
 
 
+def _find_last_try(calls: Sequence[Call]) -> Call:
+    """Return the step's own call, or the last one that repeats its command."""
+    return [call for call in calls if call.command == calls[0].command][-1]
+
+
 class _Trial:
     def __init__(self, lab: Lab, script: Script, program: Path) -> None:
         self._lab, self._desk = lab, Desk(lab, program)
@@ -165,6 +171,8 @@ class _Trial:
         """The state before the last step, if `undo` has to bring it back."""
         self._started_to: Observation | None = None
         """The state before the cluster was shut down."""
+        self._reports: list[Call] = []
+        self._reported: Observation | None = None
         self._add_traits(script.traits)
         self.state = observe(lab)
 
@@ -187,11 +195,11 @@ class _Trial:
         calls = self._call(step)
         self._wait_idle()
         self.state = observe(lab)
-        reports = [self._desk.run(Command(verb)) for verb in ("check", "doctor")]
+        reports = self._ask_for_reports()
         complaints = [
             *self._judge_harm(step, calls, before),
             *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
-            *self._judge_result(calls[0], before, is_disturbed=self._is_disturbed(step, calls)),
+            *self._judge_result(step, calls, before),
             *(f"report: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
             *(f"report: {each}" for each in find_untrue_findings(reports[1], self.state)),
         ]
@@ -205,6 +213,14 @@ class _Trial:
             evidence = "\n".join((*said, self._desk.log.read_text(), *logs))
             result.faults.append(Fault(result.script, tuple(complaints), evidence))
 
+    def _ask_for_reports(self) -> list[Call]:
+        """Run `check` and `doctor`, unless the lab is as it was when they last ran."""
+        if self._reported != self.state:
+            with ThreadPoolExecutor() as pool:
+                self._reports = list(pool.map(self._desk.run, map(Command, ("check", "doctor"))))
+            self._reported = self.state
+        return self._reports
+
     def _call(self, step: str) -> list[Call]:
         """Run the step's command, and those that follow from its mishap."""
         desk = self._desk
@@ -217,6 +233,8 @@ class _Trial:
             vm, _, text = rest.partition(" ")
             calls = desk.run_with_mishap(first, vm, text, self.state)
             calls += self._recover(first, vm, calls[0])
+        while calls[-1].code == 0 and "Undo it once more" in calls[-1].last_line:
+            calls.append(desk.run(calls[-1].command))  # It restores one constraint at a time.
         if calls[0].command.verb == "abort":
             set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)
         return calls
@@ -224,11 +242,10 @@ class _Trial:
     def _recover(self, mishap: str, vm: str, call: Call) -> list[Call]:
         """Do what vmferry advises after a mishap. After a kill, the manual says `clear`."""
         self._wait_idle()
+        advised = [each.command for each in collect_advice(call, self._names) if each.problem]
         if call.code == INTERRUPTED:
-            advised = [each.command for each in collect_advice(call, self._names)]
             return [self._desk.run(command) for command in advised or [call.command]]
         if call.code != -signal.SIGKILL:
-            advised = [each.command for each in collect_advice(call, self._names)]
             return [self._desk.run(command) for command in advised if command.verb == "abort"]
         consent = f" {CONSENT}" * call.command.has(CONSENT)
         if mishap != ABANDONED:
@@ -242,11 +259,6 @@ class _Trial:
             calls.append(self._desk.run(Command(f"clear {min(left)}{consent}"), COLLEAGUE))
         return calls
 
-    def _is_disturbed(self, step: str, calls: Sequence[Call]) -> bool:
-        """A mishap does not happen if the command ends without a copy."""
-        main = calls[0]
-        return step.startswith(MISHAPS) and (main.code != REFUSED or len(calls) > 1)
-
     def _judge_harm(self, step: str, calls: Sequence[Call], before: Observation) -> Iterator[str]:
         main, after = calls[0], self.state
         consent = {vm for call in calls for vm in call.consent}
@@ -259,7 +271,7 @@ class _Trial:
                 before.boot_ids.get(vm) != after.boot_ids.get(vm) for vm in warned
             )
             consent |= warned
-        unfinished = main.code != 0
+        unfinished = _find_last_try(calls).code != 0
         # A colleague's move or `clear` has its own purpose; one that was advised has none.
         commands = [main.command, *(each.command for each in calls[1:2] if " & " in step)]
         verdicts = [
@@ -272,17 +284,18 @@ class _Trial:
             if not is_usual or "bug in vmferry" in call.stderr:
                 yield f"crash: exit code {call.code}, {call.last_words}"
 
-    def _judge_result(
-        self, call: Call, before: Observation, *, is_disturbed: bool
-    ) -> Iterator[str]:
-        lab, command, after = self._lab, call.command, self.state
-        if is_disturbed:
-            return
+    def _judge_result(self, step: str, calls: Sequence[Call], before: Observation) -> Iterator[str]:
+        lab, call, after = self._lab, _find_last_try(calls), self.state
+        command = call.command
+        if " & " in step:
+            return  # The colleague may have undone it.
         earlier = {"undo": self._undone_to, "start-cluster": self._started_to}.get(command.verb)
         if call.code == 0:
             unmet = find_unmet(command, earlier or before, after)
             yield from (f"goal: exit code 0, but {each}" for each in unmet)
-        if not before.misplaced:
+        if step.startswith(MISHAPS) and call.code != REFUSED:
+            return  # Its own copy was disturbed, unless it was refused before that.
+        if len(calls) == 1 and not before.misplaced:
             yield from (f"plan: {each}" for each in find_broken_plan(call, before, after))
         if call.code and (way := find_bare_way(lab, command, after)):
             yield f"refusal: {call.last_words}; this would have done no harm: {way}"
