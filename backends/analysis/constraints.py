@@ -276,6 +276,8 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
     that it spares."""
     for each in removed_by_move(cluster, vm, target):
         home = each.node or "the nodes of its rule"
+        if not is_in_force(cluster, each):
+            continue  # Its removal changes nothing.
         if each.kind is ConstraintKind.BAN:
             yield f"{each.id} is removed: {vm.id} may run on {target} again"
         elif keep:

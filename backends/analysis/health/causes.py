@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.constraints import is_in_force
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
@@ -137,7 +138,7 @@ def why_no_host(cluster: Cluster, vm: VM, errors: Errors) -> Cause | None:
     if failed_dependencies:
         return _explain_failures(cluster, vm, failed_dependencies, errors)
 
-    barriers = list(_find_barriers(vm, usable))
+    barriers = list(_find_barriers(cluster, vm, usable))
     allowed = usable - {node for node, _ in barriers}
     unclean = [node.name for node in hosts if node.unclean]
     if unclean and allowed:
@@ -162,7 +163,7 @@ def _explain_barriers(
 
     fault = reason
     steps: list[Step] = []
-    if bans := _list_bans(vm, usable):
+    if bans := _list_bans(cluster, vm, usable):
         fault = f"VM {vm.id}"  # No other VM is down because of these bans.
         steps += advise_on_bans(cluster, vm, bans)
     for node in closed:
@@ -241,15 +242,15 @@ def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:
         yield from _walk_up_resource(cluster, resource.parent)
 
 
-def _list_bans(vm: VM, nodes: set[str]) -> list[Constraint]:
-    """List the bans of the VM and its group from these nodes."""
-    constraints = (*vm.constraints, *vm.group_constraints)
+def _list_bans(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Constraint]:
+    """List the bans of the VM and its group from these nodes that have not expired."""
+    constraints = (c for c in (*vm.constraints, *vm.group_constraints) if is_in_force(cluster, c))
     return [c for c in constraints if c.kind is ConstraintKind.BAN and c.node in nodes]
 
 
-def _find_barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
+def _find_barriers(cluster: Cluster, vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
     """Yield what keeps it from these nodes: pairs of a node and a reason."""
-    banned = sorted({ban.node for ban in _list_bans(vm, nodes) if ban.node})
+    banned = sorted({ban.node for ban in _list_bans(cluster, vm, nodes) if ban.node})
     yield from ((node, f"it is banned from {all_of(banned)}") for node in banned)
     yield from ((each.node, each.reason) for each in vm.obstacles if each.node in nodes)
 

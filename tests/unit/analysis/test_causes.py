@@ -1,7 +1,8 @@
-"""A VM that needs something which was shut down is told so, and nothing else is blamed."""
+"""What keeps a VM from starting is named, and nothing else is blamed."""
 
 import pytest
 
+from backends.analysis.constraints import describe
 from backends.analysis.health.causes import tell_cause, why_down
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import (
@@ -15,6 +16,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.commands import resource_commands
+from backends.model.replace import replace
 from backends.model.resources import Resource, ResourceKind
 from backends.operations.workflows.change.prediction import why_no_effect
 
@@ -45,3 +47,12 @@ def test_a_refused_start_names_the_vm_that_has_to_start_first():
     step = Step(resource_commands.delete_meta("web", "target-role"), Outcome.RUNNING)
     change = Change(ChangeKind.START, vm="web", node="", steps=(step,))
     assert "`vmferry start db`" in why_no_effect(cluster_with_web_that_needs("db"), change, ())
+
+
+def test_an_expired_ban_is_neither_blamed_nor_warned_of():
+    expired = replace(BAN, expires="2021-03-04 10:00:00 +00:00")
+    for ban, is_named in ((BAN, True), (expired, False)):
+        web = VM("web", VMState.STOPPED, constraints=(ban,))
+        cluster = Cluster(nodes=NODES, vms=(web,), taken_at=1_800_000_000.0)
+        assert ("banned" in why_down(cluster, web, (), {}).reason) == is_named
+        assert any(describe(cluster, web, "bravo")) == is_named
