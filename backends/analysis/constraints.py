@@ -298,10 +298,21 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
             yield f"{ban.id} remains: it keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"
 
 
+def list_bans_in_force(cluster: Cluster, vm: VM) -> list[Constraint]:
+    """Return the bans of the VM and its group that have not expired."""
+    own = (*vm.constraints, *vm.group_constraints)
+    return [c for c in own if c.kind is ConstraintKind.BAN and is_in_force(cluster, c)]
+
+
 def is_in_force(cluster: Cluster, constraint: Constraint) -> bool:
     """Return whether a constraint has not expired. An expired one stays in the configuration."""
+    return not has_expired(constraint, cluster.taken_at)
+
+
+def has_expired(constraint: Constraint, at: float) -> bool:
+    """Return whether a constraint's lifetime had ended at this time, in epoch seconds."""
     end = parse_expiry(constraint)
-    return end is None or cluster.taken_at < end
+    return end is not None and end <= at
 
 
 def parse_expiry(constraint: Constraint) -> float | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from backends.analysis.constraints import is_in_force
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import needs_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.pauses import UNNOTICED, advise_on_pause
@@ -44,7 +45,8 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
     """`scores` are by node; `None` if the scheduler could not be asked. Then only nodes are listed
     for which there are other reasons."""
     nodes = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
-    every = sorted((_place(vm, node, scores) for node in nodes), key=lambda place: -_rank(place))
+    every = [_place(cluster, vm, node, scores) for node in nodes]
+    every.sort(key=lambda place: -_rank(place))
     places = tuple(place for place in every if scores is not None or place.reasons)
     rules = tuple(_rules(cluster, vm))
     if cluster.stale_pacemaker() is not None:
@@ -105,13 +107,13 @@ def _rank(place: Place) -> float:
     return float("-inf") if place.score is None else place.score
 
 
-def _place(vm: VM, node: Node, scores: Mapping[str, int] | None) -> Place:
+def _place(cluster: Cluster, vm: VM, node: Node, scores: Mapping[str, int] | None) -> Place:
     score = None if scores is None else scores.get(node.name)
     closed = why_no_vm_starts(node.state)
     reasons = [closed] if closed is not None else []
     reasons += [each.reason for each in vm.obstacles if each.node == node.name]
     for constraint in (*vm.constraints, *vm.group_constraints):
-        if constraint.node == node.name:
+        if constraint.node == node.name and is_in_force(cluster, constraint):
             verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "pins it to"
             said = f"{constraint.id} {verb} this node"
             if not any(constraint.id in reason for reason in reasons):

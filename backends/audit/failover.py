@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from backends.analysis.constraints import list_bans_in_force
 from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.model.audit import Audit, Fate, LossReport, VMFate
-from backends.model.cluster import VM, Cluster, ConstraintKind
+from backends.model.cluster import VM, Cluster
 from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.replace import replace
 from backends.model.replicas import StorageServer
@@ -99,7 +100,7 @@ def _judge_start(
     if not faults:
         return fate
     reason = describe_fault(faults[0])
-    banned = {each.node for each in vm.constraints if each.kind is ConstraintKind.BAN}
+    banned = {ban.node for ban in list_bans_in_force(cluster, vm)}
     others = [
         node.name
         for node in cluster.nodes

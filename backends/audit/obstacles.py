@@ -6,9 +6,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.states import why_no_vm_starts
 from backends.model.audit import NO_LOSS, Barrier, Loss, LossReport
-from backends.model.cluster import VM, Cluster, ConstraintKind, NodeKind
+from backends.model.cluster import Cluster, NodeKind
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.pacemaker.cib.activity import activities
@@ -53,7 +54,9 @@ class Configured(Struct, frozen=True):
             if (closed := why_no_vm_starts(node.state)) is not None:
                 yield Barrier(node.name, closed)
                 continue
-            yield from (ban for ban in _bans(vm, node.name) if ban.constraint in self.constraints)
+            for ban in list_bans_in_force(cluster, vm):
+                if ban.node == node.name and ban.id in self.constraints:
+                    yield Barrier(node.name, f"{ban.id} bans it from there", ban.id)
             reasons = dict.fromkeys(each.reason for each in told if each.node == node.name)
             yield from (Barrier(node.name, reason) for reason in reasons)
 
@@ -72,12 +75,6 @@ def read_configured(cib: bytes, first: Sequence[Action] = ()) -> Configured:
 def needs_explanation(report: LossReport) -> bool:
     """Whether VMs stay down though the remaining nodes have quorum."""
     return not report.is_survived and report.loss.quorum
-
-
-def _bans(vm: VM, node: str) -> Iterator[Barrier]:
-    for each in (*vm.constraints, *vm.group_constraints):
-        if each.kind is ConstraintKind.BAN and each.node == node:
-            yield Barrier(node, f"{each.id} bans it from there", each.id)
 
 
 def _places_after(

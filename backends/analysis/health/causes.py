@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import is_in_force
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
@@ -16,7 +16,6 @@ from backends.model.cluster import (
     VM,
     Cluster,
     Constraint,
-    ConstraintKind,
     Failure,
     Fencing,
     Node,
@@ -244,8 +243,7 @@ def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:
 
 def _list_bans(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Constraint]:
     """List the bans of the VM and its group from these nodes that have not expired."""
-    constraints = (c for c in (*vm.constraints, *vm.group_constraints) if is_in_force(cluster, c))
-    return [c for c in constraints if c.kind is ConstraintKind.BAN and c.node in nodes]
+    return [ban for ban in list_bans_in_force(cluster, vm) if ban.node in nodes]
 
 
 def _find_barriers(cluster: Cluster, vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.op_history import Call, operation_key, ran_on_before
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Phase, VMState
 
@@ -82,7 +83,7 @@ def why_closed(cluster: Cluster, vm: VM, target: str) -> str | None:
         return f"{target} has left the cluster"
     if node.standby or node.maintenance:
         return f"{target} is in {'standby' if node.standby else 'maintenance mode'}"
-    is_banned = any(c.kind is ConstraintKind.BAN and c.node == target for c in vm.constraints)
+    is_banned = any(ban.node == target for ban in list_bans_in_force(cluster, vm))
     return f"{vm.id} is banned from {target}" if is_banned else None
 
 

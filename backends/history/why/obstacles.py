@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
+from backends.analysis.constraints import has_expired
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import ConstraintKind, NodeState, Obstacle
@@ -41,6 +42,7 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
         Obstacle(each.node, f"{each.id} bans it from there")
         for each in then.cib.constraints
         if each.vm == vm and each.kind is ConstraintKind.BAN and each.node is not None
+        if not has_expired(each, then.at)
     ]
     found += [
         Obstacle(node, _OF_NODES[state]) for node, state in then.nodes.items() if state in _OF_NODES

@@ -4,6 +4,8 @@ import pytest
 
 from backends.analysis.constraints import describe
 from backends.analysis.health.causes import tell_cause, why_down
+from backends.analysis.moves.outcome import why_closed
+from backends.analysis.placement import of_vm
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import (
     VM,
@@ -55,4 +57,6 @@ def test_an_expired_ban_is_neither_blamed_nor_warned_of():
         web = VM("web", VMState.STOPPED, constraints=(ban,))
         cluster = Cluster(nodes=NODES, vms=(web,), taken_at=1_800_000_000.0)
         assert ("banned" in why_down(cluster, web, (), {}).reason) == is_named
+        assert (why_closed(cluster, web, "bravo") is not None) == is_named
+        assert bool(of_vm(cluster, web, None).places) == is_named
         assert any(describe(cluster, web, "bravo")) == is_named

@@ -34,6 +34,14 @@ def test_leftover_constraints_are_a_warning_with_the_command_that_clears_them() 
     assert found(leftover_constraints.judge, context, "placement") == []
 
 
+def test_an_expired_constraint_is_not_said_to_have_an_effect() -> None:
+    expired = (replace(each, expires="1970-01-01 00:00:00Z") for each in (BAN, PREFER))
+    context = make(vms=[(placed(*expired), configured())])
+    for check in ("leftover constraints", "placement"):
+        finding = only(leftover_constraints.judge, context, check)
+        assert "has expired" in finding.why and "returns" not in finding.seen
+
+
 def test_what_names_a_node_that_has_left_is_deleted_by_its_id() -> None:
     """`crm_resource --clear` leaves it."""
     gone = replace(BAN, id="cli-ban-web1-on-delta", node="delta", node_left=True)

@@ -13,12 +13,13 @@ from collections.abc import Collection, Iterator
 
 from backends.analysis.constraints import (
     clearing_all,
+    is_in_force,
     left_over,
     why_on_purpose,
 )
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.cluster import VM, ConstraintKind
+from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED
@@ -28,16 +29,17 @@ from backends.pacemaker.config.nvpairs import INFINITY
 _HOME_SCORE = INFINITY // 2
 """The score of a lasting preference. It is above any usual stickiness, so the VM returns home. With
 the stickiness added it is still below INFINITY, the score of a move, which has to win."""
+_EXPIRED = "that has expired, and no longer has any effect"
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, _ in context.vms:
-        yield from _of_leftovers(vm)
-        yield from _of_preference(vm)
+        yield from _of_leftovers(context.cluster, vm)
+        yield from _of_preference(context.cluster, vm)
         yield from _on_purpose(vm, context.targets(vm.id))
 
 
-def _of_leftovers(vm: VM) -> Iterator[Finding]:
+def _of_leftovers(cluster: Cluster, vm: VM) -> Iterator[Finding]:
     left = [each for each in left_over(vm) if each.kind is ConstraintKind.BAN]
     if not left:
         yield from _of_nodes_that_left(vm)
@@ -46,37 +48,50 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
     keeps_some = any(each not in left and not each.node_left for each in vm.constraints)
     nodes = dict.fromkeys(each.node for each in left if each.node is not None)
     some = Fix.of(*(constraint_commands.clear_move(vm.id, node) for node in nodes))
+    is_banned = any(is_in_force(cluster, each) for each in left)
+    why = (
+        "it is banned from other nodes: if its own node fails, it might not be started again. "
+        "Without the ban, Pacemaker may move or restart it at once; "
+        "`vmferry ban VM NODE --lift` shows that first"
+    )
     yield Finding(
         Topic.RESOURCE,
         "leftover constraints",
         State.WARNING,
         f"a move or a ban left {names}",
-        "it is banned from other nodes: if its own node fails, it might not be started again. "
-        "Without the ban, Pacemaker may move or restart it at once; "
-        "`vmferry ban VM NODE --lift` shows that first",
+        why if is_banned else _EXPIRED,
         vm=vm.id,
         fixes=some if keeps_some else Fix.of(*clearing_all(vm)),
         code=Code.LEFTOVERS,
-        impact=UNPROTECTED,
+        impact=UNPROTECTED if is_banned else HARMLESS,
     )
 
 
-def _of_preference(vm: VM) -> Iterator[Finding]:
+def _of_preference(cluster: Cluster, vm: VM) -> Iterator[Finding]:
     """Many sites give a VM its home with `crm_resource --move`, so no fix removes a preference."""
     for each in left_over(vm):
-        if each.kind is ConstraintKind.PREFER:
-            yield Finding(
-                Topic.RESOURCE,
-                "placement",
-                State.WARNING,
-                f"it returns to {each.node or 'one node'} whenever it can ({each.id})",
+        if each.kind is not ConstraintKind.PREFER:
+            continue
+        if is_in_force(cluster, each):
+            seen = f"it returns to {each.node or 'one node'} whenever it can ({each.id})"
+            why = (
                 "keep that if the node is its home. If not, `vmferry prefer VM --lift` shows what "
-                "would move without it, and asks before it removes it",
-                vm=vm.id,
-                code=Code.LEFTOVERS,
-                impact=HARMLESS,
-                former_check="leftover constraints",
+                "would move without it, and asks before it removes it"
             )
+        else:
+            seen = f"a move left {each.id}"
+            why = f"{_EXPIRED}; `vmferry prefer VM --lift` removes it"
+        yield Finding(
+            Topic.RESOURCE,
+            "placement",
+            State.WARNING,
+            seen,
+            why,
+            vm=vm.id,
+            code=Code.LEFTOVERS,
+            impact=HARMLESS,
+            former_check="leftover constraints",
+        )
 
 
 def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from backends.aio.limits import stretch
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import standing_text
@@ -14,7 +15,7 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import resource_commands
 from backends.model.errors import Outdated, WorkflowFailed
 from backends.model.plan import Action, Command
@@ -177,7 +178,7 @@ def _must_stay(cluster: Cluster, intent: RescueIntent) -> bool:
     location constraint sends it elsewhere now."""
     vm = require_vm(cluster, intent.vm)
     is_in_time = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
-    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
+    bans = list_bans_in_force(cluster, vm)
     is_sent_away = is_wanted_elsewhere(vm, intent.target) or any(c.node == vm.node for c in bans)
     return is_in_time and not is_sent_away
 
