@@ -46,7 +46,7 @@ def main(
         }
         for trial in as_completed(trials):
             if error := trial.exception():
-                click.echo(f"{trials[trial]}: DID NOT END: {error!r}")
+                click.echo(f"{trials[trial]}: DID NOT END: {error!r}{error.__cause__ or ''}")
             else:
                 results.append(trial.result())
                 _report(trials[trial], trial.result(), verbose=verbose)

@@ -64,7 +64,12 @@ class Call:
 
     @property
     def documents(self) -> list[dict]:
-        return [json.loads(line) for line in self.stdout.split("\n")[:-1]]
+        return [json.loads(line) for line in self.stdout.split("\n")[:-1] if line[:1] == "{"]
+
+    @property
+    def stray_lines(self) -> list[str]:
+        """What it has printed among its JSON documents."""
+        return [line for line in self.stdout.splitlines() if line[:1] != "{"]
 
     @property
     def plans(self) -> list[dict]:

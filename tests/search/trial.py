@@ -283,6 +283,7 @@ class _Trial:
             is_usual = call.code in (0, FAILED, REFUSED) or step.startswith(MISHAPS)
             if not is_usual or "bug in vmferry" in call.stderr:
                 yield f"crash: exit code {call.code}, {call.last_words}"
+            yield from (f"crash: this is no JSON: {line}" for line in call.stray_lines)
 
     def _judge_result(self, step: str, calls: Sequence[Call], before: Observation) -> Iterator[str]:
         lab, call, after = self._lab, _find_last_try(calls), self.state
