@@ -16,7 +16,8 @@ _VERBS = (
     "fix|adopt|release|evacuate|unstandby|failback|maintenance"
 )
 _SUGGESTION = re.compile(rf"vmferry ({_VERBS})\b((?: [\w,-]*\w)*)")
-_PLACEHOLDER = "VM"
+_PLACEHOLDERS = {"VM": r"p_vm-\w+", "NODE": "alpha|bravo|charlie"}
+"""The operator puts in the first name that the text has."""
 
 
 @dataclass(frozen=True)
@@ -63,18 +64,16 @@ def _tell(finding: dict) -> str:
 
 def _read_commands(text: str, names: Collection[str]) -> Iterator[str]:
     def is_argument(word: str) -> bool:
-        known = {*names, _PLACEHOLDER, "cluster"}
+        known = {*names, *_PLACEHOLDERS, "cluster"}
         return word.startswith("--") or known.issuperset(word.split(","))
 
-    named = [word for word in re.findall(r"[\w-]+", text) if word.startswith("p_vm-")]
+    meant = {word: re.search(pattern, text) for word, pattern in _PLACEHOLDERS.items()}
     for verb, rest in _SUGGESTION.findall(text):
         words = list(takewhile(is_argument, rest.split()))
-        if "--dry-run" in words or (not words and verb != "start-cluster"):
+        if {"--dry-run", "--help"}.intersection(words) or (not words and verb != "start-cluster"):
             continue
-        if _PLACEHOLDER not in words:
-            yield " ".join((verb, *words))
-        elif named:
-            yield " ".join((verb, *words)).replace(_PLACEHOLDER, named[0])
+        if all(meant[word] for word in words if word in meant):
+            yield " ".join((verb, *(meant[word][0] if word in meant else word for word in words)))
 
 
 def find_bad_advice(

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Sequence
 
 from backends.analysis.health.problems import Step
-from backends.model.cluster import VM, Cluster, Constraint
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.cluster_shell import in_shell
 from backends.model.commands.constraint_commands import delete_constraint
 
@@ -44,9 +44,10 @@ def advise_on_bans(
 def advise_on_move_constraint(cluster: Cluster, name: str) -> str:
     """Return the command that removes the constraint which a move or a restart has had to leave."""
     vm = cluster.vm(name)
-    has_others = vm is not None and len(vm.constraints) > 1
+    own = vm.constraints if vm is not None else ()
+    preference = next((each for each in own if each.kind is ConstraintKind.PREFER), None)
     # Only such a record outlasts its operation. With it, `clear` reverts nothing but that.
     lasting = [each for each in cluster.records if each.displaced or each.evacuates]
-    if has_others and all(each.resource != name for each in lasting):
-        return shlex.join(("vmferry", "prefer", name, "--lift"))
+    if preference and len(own) > 1 and all(each.resource != name for each in lasting):
+        return advise_on_constraint(cluster, preference)
     return shlex.join(("vmferry", "clear", name))

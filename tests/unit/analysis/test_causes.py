@@ -4,6 +4,7 @@ import pytest
 
 from backends.analysis.constraints import describe
 from backends.analysis.health.causes import tell_cause, why_down
+from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import why_closed
 from backends.analysis.placement import of_vm
 from backends.model.change import Change, ChangeKind, Outcome, Step
@@ -60,3 +61,9 @@ def test_an_expired_ban_is_neither_blamed_nor_warned_of():
         assert (why_closed(cluster, web, "bravo") is not None) == is_named
         assert bool(of_vm(cluster, web, None).places) == is_named
         assert any(describe(cluster, web, "bravo")) == is_named
+
+
+def test_the_advice_to_lift_a_preference_names_its_node():
+    preference = Constraint("cli-prefer-web", "web", "alpha", ConstraintKind.PREFER)
+    cluster = Cluster(nodes=NODES, vms=(VM("web", VMState.RUNNING, constraints=(BAN, preference)),))
+    assert advise_on_move_constraint(cluster, "web") == "vmferry prefer web alpha --lift"

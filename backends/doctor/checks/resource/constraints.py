@@ -75,12 +75,12 @@ def _of_preference(cluster: Cluster, vm: VM) -> Iterator[Finding]:
         if is_in_force(cluster, each):
             seen = f"it returns to {each.node or 'one node'} whenever it can ({each.id})"
             why = (
-                "keep that if the node is its home. If not, `vmferry prefer VM --lift` shows what "
-                "would move without it, and asks before it removes it"
+                "keep that if the node is its home. If not, `vmferry prefer VM NODE --lift` shows "
+                "what would move without it, and asks before it removes it"
             )
         else:
             seen = f"a move left {each.id}"
-            why = f"{_EXPIRED}; `vmferry prefer VM --lift` removes it"
+            why = f"{_EXPIRED}; `vmferry prefer VM NODE --lift` removes it"
         yield Finding(
             Topic.RESOURCE,
             "placement",
