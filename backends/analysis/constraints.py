@@ -219,6 +219,18 @@ def clearing_own(
     return [*map(edit_marks.permanent, edits)]
 
 
+def restoring_bans(cluster: Cluster, vm: VM, removed: Iterable[Constraint]) -> list[Command]:
+    """Return the edits that set the bans among `removed` again, unless the VM has arrived on that
+    node. A move lifts the ban from its target when it begins."""
+    present = {each.id for each in vm.constraints}
+    return [
+        edit_marks.permanent(constraint_commands.add_constraint(each))
+        for each in removed
+        if each.kind is ConstraintKind.BAN and each.id not in present
+        if each.node != vm.node and is_in_force(cluster, each)
+    ]
+
+
 def find_group_move(cluster: Cluster, vm: VM, target: str | None) -> Constraint | None:
     """Return the constraint that a move to `target` has set on the VM's group, if any."""
     for each in vm.group_constraints:

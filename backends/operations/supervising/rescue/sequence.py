@@ -12,10 +12,12 @@ from functools import partial
 from weakref import WeakKeyDictionary
 
 from backends.aio.limits import stretch
+from backends.analysis.constraints import restoring_bans
+from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
-from backends.journal.intents import RescueIntent
+from backends.journal.intents import MoveIntent, RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, Fencing
 from backends.model.commands import resource_commands
 from backends.model.errors import (
@@ -26,6 +28,7 @@ from backends.model.errors import (
     Unreachable,
     WorkflowFailed,
 )
+from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
@@ -221,14 +224,24 @@ async def _probe_and_release(
 
 async def _clear_after_probe(run: Run, intent: RescueIntent) -> None:
     """Change the location constraints that depend on where the guest runs."""
-    edits = list_late_clearing(intent, run.cluster)
-    if not edits:
+    unfinished = (each for _, each in run.journal.unfinished(run.cluster))
+    moves = [each for each in unfinished if isinstance(each, MoveIntent) and each.vm == intent.vm]
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        """Return the late clearing, and the bans to restore if the VM's move ends here."""
+        vm, edits = require_vm(cluster, intent.vm), list_late_clearing(intent, cluster)
+        ended = [each for each in moves if edits or not is_preferred_on(vm, each.target)]
+        removed = (constraint for each in ended for constraint in each.removed)
+        return [*edits, *restoring_bans(cluster, vm, removed)]
+
+    late = list_late_clearing(intent, run.cluster)
+    if not list_edits(run.cluster):
         return
     require_guard = partial(require_maintenance, run.backend, intent.vm)
-    await run.after_copy(partial(list_late_clearing, intent), Stage.CLEARING, check=require_guard)
-    if intent.kind != RescueMode.GUARD:
+    await run.after_copy(list_edits, Stage.CLEARING, check=require_guard)
+    if late and intent.kind != RescueMode.GUARD:
         node = require_vm(run.cluster, intent.vm).node
-        kept = f"to keep {intent.vm} on {node}, vmferry had to {edits[0].purpose}"
+        kept = f"to keep {intent.vm} on {node}, vmferry had to {late[0].purpose}"
         run.report(note(intent.vm, kept))
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterator, Sequence
 
-from backends.analysis.constraints import clearing_own
+from backends.analysis.constraints import clearing_own, restoring_bans
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.moves.outcome import is_preferred_on, why_closed
 from backends.analysis.op_history import operation_key
@@ -129,6 +129,7 @@ async def release_waiting(run: Run, moves: Sequence[MoveIntent]) -> None:
         for each in list_unbegun():
             vm = require_vm(run.cluster, each.vm)
             edits += clearing_own(run.cluster, vm, each.target, preference=each.preference)
+            edits += restoring_bans(run.cluster, vm, each.removed)
         return edits
 
     def list_edits(_: Cluster) -> list[Command]:

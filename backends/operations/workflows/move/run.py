@@ -13,7 +13,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clearing_own
+from backends.analysis.constraints import clearing_own, restoring_bans
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import (
     GUARDED,
@@ -228,10 +228,11 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
             if move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
                 records = _list_move_records(run, move)
                 edits += [keep_move(each.resource, move.target) for each in records]
-            else:
-                # What stood in the way of a move stays if the VM has not arrived.
-                removed = move.removed if _has_arrived(cluster, move) else ()
-                edits += clearing_own(cluster, vm, move.target, removed, move.preference)
+            elif _has_arrived(cluster, move):
+                edits += clearing_own(cluster, vm, move.target, move.removed, move.preference)
+            else:  # What stood in the way of the move stays.
+                edits += clearing_own(cluster, vm, move.target, preference=move.preference)
+                edits += restoring_bans(cluster, vm, move.removed)
         return edits
 
     def list_spent_records(_: Cluster) -> list[Record]:

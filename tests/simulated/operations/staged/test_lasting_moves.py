@@ -25,6 +25,7 @@ from support.workflow_helpers import (
 from tui.cli.formats.proposal import move_document
 
 BAN = Constraint("cli-ban-web1-on-charlie", "web1", "charlie", ConstraintKind.BAN)
+BAN_FROM_BRAVO = Constraint("cli-ban-web1-on-bravo", "web1", "bravo", ConstraintKind.BAN)
 FUTURE = "2099-01-01 00:00:00Z"
 
 
@@ -123,7 +124,18 @@ async def test_the_home_stays_if_the_vm_does_not_arrive(backend, context, keep):
     assert await settle(backend) == ("alpha", {home("web1")})
 
 
-@pytest.mark.parametrize("homes", [(), (home("web1"),)])
+@pytest.mark.parametrize("keep", [False, True])
+async def test_the_ban_from_the_target_stays_if_the_vm_does_not_arrive(backend, context, keep):
+    await add(backend, BAN, home("web1"))
+    backend.world.fail_next_migration("web1")
+    with pytest.raises(VmferryError):
+        await confirm_and_run(
+            await propose_move(context, ["web1"], "charlie", MoveOptions(keep=keep))
+        )
+    assert await settle(backend) == ("alpha", {BAN, home("web1")})
+
+
+@pytest.mark.parametrize("homes", [(), (home("web1"),), (BAN_FROM_BRAVO,)])
 async def test_a_move_that_is_called_off_keeps_no_constraint(backend, context, homes):
     await add(backend, *homes, scores={"alpha": 500})
 
