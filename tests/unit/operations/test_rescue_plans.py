@@ -11,7 +11,11 @@ from backends.model.record import TURN, Displaced, Life, Setting
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
-from backends.operations.supervising.rescue.constraints import list_clearing, list_removable
+from backends.operations.supervising.rescue.constraints import (
+    list_clearing,
+    list_late_clearing,
+    list_removable,
+)
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.rescue.objections import choose_mode, find_objection
 from backends.operations.supervising.rescue.plan import make_intent
@@ -121,12 +125,13 @@ ARRIVED = with_vm(MOVED, node="bravo", nodes=("bravo",))
         (with_records(ARRIVED, replace(EVACUATION, resource="db")), {}, True),
         (with_records(ARRIVED, replace(EVACUATION, evacuates=None)), {}, True),
         (with_records(ARRIVED, EVACUATION), {}, False),
-        (with_records(ARRIVED, replace(EVACUATION, displaced=None)), {}, True),
+        (with_records(ARRIVED, replace(EVACUATION, displaced=None)), {}, False),
     ],
 )
 def test_guard_removes_no_constraint_that_is_needed_or_unconfirmed(cluster, changes, is_cleared):
     intent = replace(make_intent(cluster, cluster.vm("web1"), RescueMode.GUARD), **changes)
-    assert bool(list_clearing(intent, cluster)) is is_cleared
+    before_and_after_probe = list_clearing(intent, cluster) + list_late_clearing(intent, cluster)
+    assert bool(before_and_after_probe) is is_cleared
 
 
 @pytest.mark.parametrize("mode", [RescueMode.ABORT, RescueMode.GUARD])
