@@ -81,7 +81,7 @@ def find_bad_advice(
 ) -> Iterator[str]:
     """Name what following the advice has done that it did not mention, or that it was refused."""
     asks_for_consent = call.code == REFUSED and any(plan["stopped"] for plan in call.plans)
-    if call.code and not asks_for_consent and call.command.verb != advice.source.verb:
+    if call.code and not asks_for_consent and not call.command.has(CONSENT):
         yield f"it ends with exit code {call.code}: {call.last_words}"
     if not re.search(r"stop|shut|stays? (down|off)", advice.text):
         for vm in sorted(before.processes.keys() - after.processes.keys()):

@@ -154,6 +154,12 @@ def test_advice_may_remove_only_the_constraints_that_it_mentions():
     assert list(harms) == ["it removes cli-prefer-web1"]
 
 
+def test_advice_that_is_refused_in_turn_is_a_fault():
+    stderr = "vmferry: web1 cannot move alone: run `vmferry move web1,web2 bravo`"
+    (advice,) = collect_advice(call("move web1 bravo", 4, stderr=stderr), {"web1", "web2", *NODES})
+    assert any(find_bad_advice(advice, call(advice.command.text, 4), state(), state()))
+
+
 def test_an_advised_option_may_not_leave_a_guest_stopped_in_place_of_a_restart():
     stderr = "vmferry: web1 stays\n  → --allow-reboot also moves what is left, with a restart"
     (advice,) = collect_advice(call("evacuate alpha", 1, stderr=stderr), {"web1", *NODES})
