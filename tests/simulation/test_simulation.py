@@ -171,6 +171,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "9112 clear vmferry-clears-it@1 guest-off@11 dc-dies@15 source-silent@18",
         "9816 undo target-silent@7 hand-standby@14",
         "10888 abort",
+        "57 balance",
         "3787 recover hand-standby@2 source-dies@7",
         "4399 migrate-busy source-silent@14 hand-overtakes@18",
         "5812 migrate-tied target-silent@10 guest-off@23",

@@ -95,6 +95,9 @@ class _EvenLoad(Goal):
         freed memory."""
         waiting = find_waiting(self._cluster, targets)
         found = await self._planner.preview(targets)
+        for vm in targets:
+            if len(found[vm].vms) > 1:  # Tied VMs stay, even if all of them have one target.
+                found |= await self._planner.preview({vm: targets[vm]})
         return {vm: _with_room(each) if vm in waiting else each for vm, each in found.items()}
 
     async def reject_each(self, targets: Targets) -> Mapping[str, str]:
