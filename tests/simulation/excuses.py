@@ -49,9 +49,10 @@ class Limit(StrEnum):
 
     UNSUPERVISED = "Nothing watches over a migration once vmferry has exited"
     PIN = "A constraint can stay after a failure"
-    FAILED_MOVE = "A recovery removes the constraint of the failed move"
+    FAILED_MOVE = "A recovery can suspend or remove a preference"
     TIED_MIGRATION = "A failed migration can stop a VM that moves along"
     STANDBY = "A standby does not wait for a failed migration"
+    GROUP_ORDER = "A VM in a group does not wait for its storage"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
     FROZEN_MIGRATION = "A migration that stands still blocks other changes"
     UNPREPARED_BOOT = "A shutdown that is cut short leaves the next boot to Pacemaker"

@@ -153,7 +153,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "7067 fence-test hand-moves-it@1",
         "7278 refresh hand-standby@1 source-dies@4",
         "7386 rolling-reboot copy-stalls@10 hand-edits-other@16",
-        "4857 rolling-reboot arrival-fails@6 hand-moves-it@23",
+        "4857 rolling-reboot arrival-fails@6 hand-moves-it@21",
         "1950 evacuate-standby hand-moves-it@2 target-silent@8 arrival-fails@11",
         "8143 unstandby source-silent@8 hand-standby@18 guest-off@19",
         "9820 evacuate-standby dc-dies@3 hand-standby@12",
