@@ -28,6 +28,17 @@ class ForecastKind(StrEnum):
     UNKNOWN = "unknown"
 
 
+class TimeLeft(Struct, frozen=True):
+    """How long a copy still takes at the current rates. A bound that is not known is `None`."""
+
+    least_s: float | None
+    most_s: float | None
+    text: str
+    """Such as `about 0:12`, `at most 6:44` or `0:40 to 2:10`."""
+    short: str
+    """The same for a narrow card, such as `~0:12` or `≤6:44`."""
+
+
 class Forecast(Struct, frozen=True):
     """How the copy will end, with a sentence for the operator."""
 
@@ -35,6 +46,9 @@ class Forecast(Struct, frozen=True):
     text: str
     eta_s: float | None = None
     """Seconds until arrival, if known."""
+    time_left: TimeLeft | None = None
+    at_timeout: str | None = None
+    """What will happen to a late or stalled copy at its timeout, as a sentence."""
 
     @property
     def bad(self) -> bool:
