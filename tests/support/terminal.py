@@ -88,8 +88,8 @@ class Terminal:
                 return line.index(text) + 1, y
         raise AssertionError(f"no {text!r} on the screen:\n{self.text}")
 
-    def type(self, text: str) -> None:
-        os.write(self._ours, text.encode())
+    def type(self, text: str | bytes) -> None:
+        os.write(self._ours, text.encode() if isinstance(text, str) else text)
 
     def read(self, within_s: float) -> bool:
         """Take in what is written next; whether there was anything."""

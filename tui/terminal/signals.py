@@ -9,12 +9,19 @@ and leaves the shell without echo.
 from __future__ import annotations
 
 import asyncio
+import os
+import select
 import signal
 import termios
 from contextlib import suppress
 
 from textual.drivers.linux_driver import LinuxDriver
 from textual.message import Message
+
+from tui.terminal.input import InputParser
+
+_TICK_S = 0.1
+_READ_BYTES = 4096
 
 
 class InputFailed(Message):
@@ -26,7 +33,7 @@ class InputFailed(Message):
 
 
 class JobControlDriver(LinuxDriver):
-    """Textual's driver with other handlers for both signals."""
+    """Textual's driver with other handlers for both signals, and another reader."""
 
     _has_terminal = False
     _expects_sigcont = False
@@ -42,9 +49,17 @@ class JobControlDriver(LinuxDriver):
     def run_input_thread(self) -> None:
         """Tell the app about an error. Textual would end it as if the operator had quit."""
         try:
-            super().run_input_thread()
+            self._read_input()
         except Exception as error:  # noqa: BLE001  the app gets every error
             self.send_message(InputFailed(error))
+
+    def _read_input(self) -> None:
+        parser = InputParser()
+        while not self.exit_event.is_set():
+            is_readable, _, _ = select.select([self.fileno], [], [], _TICK_S)
+            data = os.read(self.fileno, _READ_BYTES) if is_readable else b""
+            for message in (*parser.feed(data), *parser.tick()):
+                self.process_message(message)
 
     def disable_input(self) -> None:
         """Textual calls this when it suspends the app, and when it begins to close it."""

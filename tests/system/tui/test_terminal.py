@@ -67,6 +67,38 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     assert terminal.end() == 0
 
 
+def test_no_bytes_from_a_terminal_end_the_board(start: Start) -> None:
+    terminal = start(*DEMO)
+    terminal.until_sees("● web1")
+    terminal.type(b"\xe4\xff\xc3")  # Latin-1
+    for column in (60, 81, 100, 163):  # the old mouse encoding, where column 81 is a `q`
+        terminal.type(b"\x1b[M" + bytes([32 + 35, 32 + column, 32 + 10]))
+    terminal.type(b"\x1b[<35;10\x1b[<0;0;0M\x1b[<35;9999;9999M")
+    terminal.type(b"\x1b[97:65;2u\x1b[99999999u")
+    terminal.type(b"\x1b[200~\xe4\x1b[31mq\x1b[201~")
+    terminal.type("/web1\rmbr\r")
+    terminal.until_sees("Move web1 to bravo")
+
+
+def in_kittys_protocol(text: str) -> str:
+    """Shift is a key of its own there."""
+    shift = "\x1b[57441;2u"
+    return "".join(
+        f"{shift}\x1b[{ord(letter.lower())};2;{ord(letter)}u"
+        if letter.isupper()
+        else f"\x1b[{ord(letter)};;{ord(letter)}u"
+        for letter in text
+    )
+
+
+def test_shift_does_not_let_the_name_of_a_node_act(start: Start) -> None:
+    terminal = start(*DEMO)
+    terminal.until_sees("● web1")
+    terminal.type("\x1b[A" * 5)  # to the header of a node, where `m` picks up nothing
+    terminal.type(in_kittys_protocol("mCharlie") + "\x1b[13u" * 2 + in_kittys_protocol("M"))
+    terminal.until_sees("mouse released")  # A dialog would have taken that key.
+
+
 def test_what_is_typed_at_once_is_taken_in_its_order(start: Start) -> None:
     terminal = start(*DEMO)
     terminal.until_sees("● web1")
