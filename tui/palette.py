@@ -8,6 +8,7 @@ from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from textual import on
 from textual.app import ComposeResult
 from textual.command import (
     CommandInput,
@@ -21,7 +22,8 @@ from textual.command import (
 )
 from textual.containers import Horizontal, Vertical
 from textual.content import Content
-from textual.widgets import LoadingIndicator
+from textual.message import Message
+from textual.widgets import Input, LoadingIndicator, OptionList
 
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
@@ -139,7 +141,7 @@ class ClusterCommands(Provider):
                 text, about = f"Switch to cluster {escape_control(name)}", "Leave this one"
                 yield _Command(text, about, partial(app.switch_cluster, name), _USUAL, ("ctx",))
         weight = 2 * _GO_TO if [*words] in (["q"], ["q!"]) else _USUAL
-        about, others = "Running migrations continue", ("q", "q!", "exit")
+        about, others = "Asks first if something is under way", ("q", "q!", "exit")
         yield _Command("Quit", about, self.app.action_quit, weight, others)
         for theme in OURS:
             yield _Command(f"Theme: {theme}", "", partial(setattr, self.app, "theme", theme))
@@ -355,3 +357,11 @@ class Palette(CommandPalette, StackedScreen[None]):
             with Vertical(id="--results"):
                 yield _Results()
                 yield LoadingIndicator()
+
+    @on(Input.Changed)
+    @on(Input.Submitted)
+    @on(OptionList.OptionSelected)
+    def _ignore_once_closed(self, message: Message) -> None:
+        """Textual would begin a search, which outlives the list that it fills."""
+        if self.is_closed:
+            message.prevent_default().stop()

@@ -7,7 +7,7 @@ import time
 import pytest
 from textual.content import Content
 from textual.events import Click
-from textual.widgets import Button, OptionList
+from textual.widgets import Button, Input, OptionList
 
 from support.app_operator import BARS, at_the_app
 from support.app_scene import writes
@@ -92,6 +92,18 @@ async def test_a_click_on_a_command_that_has_just_left_the_palette(backend, jour
         palette.query_one(OptionList).clear_options()
         await operator.pilot.pause()
         assert operator.app.screen is palette
+
+
+async def test_a_closed_palette_begins_no_search(backend, journal, monkeypatch):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press(":", *"theme")
+        await operator.until_sees("Theme: ")
+        palette, searches = operator.app.screen, []
+        monkeypatch.setattr(palette, "_gather_commands", searches.append)
+        palette.post_message(mouse(Click, (0, operator.app.size.height - 1)))
+        palette.post_message(Input.Changed(palette.query_one(Input), "web"))
+        await operator.until(lambda: not palette.is_attached, "closed")
+        assert not searches
 
 
 async def test_a_click_on_a_line_that_has_just_been_removed(backend, journal):
