@@ -105,11 +105,11 @@ class VmferryApp(App[None]):
         Binding("ctrl+l", "redraw", "Redraw", id="redraw", show=False,
                 tooltip="Redraw the screen"),
         Binding("q", "quit", "Quit", id="quit",
-                tooltip="Quit; running migrations continue"),
+                tooltip="Quit, once running migrations have ended"),
         Binding("ctrl+q", "quit", "Quit", id="quit.always", show=False, priority=True,
                 tooltip="Quit, from anywhere"),
         Binding("ctrl+c", "interrupt", "Quit", id="quit.interrupt", show=False, priority=True,
-                tooltip="Quit; with selected text: copy it"),
+                tooltip="Quit without waiting; with selected text: copy it"),
     ]  # fmt: skip
 
     mouse_released = var(False)
@@ -133,7 +133,7 @@ class VmferryApp(App[None]):
         self.backend = backend
         self.journal = journal
         self.screen_lost = asyncio.Event()
-        """Set if a hang-up or a bug ends the app. The backend then stays open."""
+        """Set if the app ends before its migrations do. The backend then stays open."""
         self.bug_report: Sequence[str] = ()
         """The lines to print if a bug has ended the app."""
         self._cluster_title = title or "the cluster"
@@ -482,6 +482,8 @@ class VmferryApp(App[None]):
     async def action_interrupt(self) -> None:
         if self.screen.get_selected_text():
             self.screen.action_copy_text()
+        elif self._asks_about_quitting:
+            self.action_quit_at_once()
         else:
             await self.action_quit()
 
@@ -489,17 +491,26 @@ class VmferryApp(App[None]):
         controller = self._main.controller
         if not self._opened.is_set():
             self.exit(return_code=NOT_REACHABLE)
-        elif not reasons_to_stay(controller):
-            self.exit()
-        elif self._quit_dialog is not None and self.screen is self._quit_dialog:
-            self._leave(True)
+        elif self._asks_about_quitting or not reasons_to_stay(controller):
+            self._wait_and_quit(True)
         else:
             self._quit_dialog = quit_dialog(controller)
-            self.push_screen(self._quit_dialog, self._leave)
+            self.push_screen(self._quit_dialog, self._wait_and_quit)
 
-    def _leave(self, confirmed: bool | None) -> None:
-        if confirmed:
-            left = "; ".join(
-                escape_control(action.what) for action in self._main.controller.runner.under_way
-            )
+    @property
+    def _asks_about_quitting(self) -> bool:
+        return self.screen is self._quit_dialog
+
+    def _wait_and_quit(self, confirmed: bool | None) -> None:
+        """Close the board as a hang-up does, so that running migrations are seen to their end."""
+        if not confirmed or self.return_code is not None:
+            return
+        if self._main.controller.runner.under_way:
+            self._lose_screen()
+        self.exit()
+
+    def action_quit_at_once(self) -> None:
+        under_way = self._main.controller.runner.under_way
+        left = "; ".join(escape_control(action.what) for action in under_way)
+        if self.return_code is None:
             self.exit(message=Text(f"Still running: {left}. {GOES_ON}") if left else None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 from collections.abc import Callable, Coroutine
 from functools import update_wrapper
@@ -17,7 +18,7 @@ from tui.cli.config import Options, advise_cluster
 from tui.cli.options import options_everywhere
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.session import given_options
-from tui.cli.signals import on_termination
+from tui.cli.signals import INTERRUPTION, Interruption, on_termination
 from tui.cli.startup import end_loading
 
 T = TypeVar("T")
@@ -53,7 +54,10 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     async def stoppable() -> T:
         task = asyncio.current_task()
         assert task is not None
-        on_termination(task.cancel)
+        interruption = Interruption(task)
+        INTERRUPTION.set(interruption)
+        on_termination(interruption.terminate, signal.SIGTERM)
+        on_termination(interruption.hang_up, signal.SIGHUP)
         return await coroutine
 
     end_loading()

@@ -19,13 +19,12 @@ from tui.cli.output import discard_if_terminal_lost, literal
 from tui.cli.signals import on_termination
 from tui.cli.startup import end_loading
 from tui.cli.switching import ClusterSwitch
-from tui.cli.unattended import supervise_without_screen
+from tui.cli.unattended import SUPERVISING, supervise_without_screen
 from tui.screens.quit import GOES_ON
 from tui.terminal.notifications import NO_PROGRESS
 from tui.terminal.output import TerminalOutput, textual_output
 
 _WATCH_EVERY_S = 1.0
-_SUPERVISING = "vmferry starts nothing new, waits for its running migrations, and cleans up."
 
 
 def show_board(
@@ -69,7 +68,7 @@ def show_board(
 
 
 async def _until_left(app: VmferryApp) -> None:
-    """Run the app. If it loses its screen, go on until its migrations have ended."""
+    """Run the app. If it is quit or loses its screen, go on until its migrations have ended."""
     # A task of its own, so that the guests do not depend on a broken app's closing.
     supervising = asyncio.create_task(supervise_without_screen(app))
     watching = asyncio.create_task(_watch_terminal(app))
@@ -78,8 +77,8 @@ async def _until_left(app: VmferryApp) -> None:
         supervising.cancel()
         app.exit(return_code=ExitCode.INTERRUPTED)
 
-    on_termination(terminate, [signal.SIGTERM])
-    on_termination(app.hang_up, [signal.SIGHUP])
+    on_termination(terminate, signal.SIGTERM)
+    on_termination(app.hang_up, signal.SIGHUP)
     loop = asyncio.get_running_loop()
     with textual_output(on_lost=partial(loop.call_soon_threadsafe, app.hang_up)) as terminal:
         try:
@@ -107,11 +106,12 @@ async def _wait_for_supervision(
 ) -> None:
     """Print how the interrupted actions have ended, and close the backend."""
     if not supervising.done():
-        _print(terminal, [_SUPERVISING])
+        _print(terminal, [SUPERVISING, "Ctrl-C ends the wait."])
     try:
         _print(terminal, await supervising)
     except asyncio.CancelledError:  # Ctrl-C or SIGTERM
         _print(terminal, [GOES_ON])
+        app.exit(return_code=ExitCode.INTERRUPTED)
     finally:
         await app.backend.close()
 

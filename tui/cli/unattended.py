@@ -1,23 +1,28 @@
-"""Sees the board's migrations to their end after a hang-up or a bug has taken its screen."""
+"""Sees running migrations to their end once the board has closed, or the terminal is gone."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
 
 from backends.backend import Backend
-from backends.journal.store import JournalEntry
+from backends.journal.store import Journal, JournalEntry
 from backends.model.errors import VmferryError
 from backends.operations.progress import Progress, Stage
 from backends.operations.resume import describe, find_under_way, resume
-from tui.app import VmferryApp
 from tui.bugs import describe_bug, save_bug
+
+if TYPE_CHECKING:
+    from tui.app import VmferryApp
 
 log = logging.getLogger(__name__)
 
+SUPERVISING = "vmferry starts nothing new, waits for its running migrations, and cleans up."
 _ARRIVES_WITHIN_S = 3.0
 """For how long a write that was interrupted on its way may still reach the CIB."""
 
@@ -26,9 +31,16 @@ async def supervise_without_screen(app: VmferryApp) -> list[str]:
     """Wait until the app loses its screen, and then finish what it has under way. Return the
     results, which are also logged."""
     await app.screen_lost.wait()
-    backend, journal = app.backend, app.journal
     await app.wait_for_actions()
-    if not app.can_have_acted or not any(journal.unfinished(backend.cluster)):
+    return await finish_under_way(app.backend, app.journal) if app.can_have_acted else []
+
+
+async def finish_under_way(
+    backend: Backend, journal: Journal, spared: Collection[Path] = ()
+) -> list[str]:
+    """Finish the interrupted operations without beginning anything new. Return the results, which
+    are also logged. `spared`: the journal entries to leave alone."""
+    if all(path in spared for path, _ in journal.unfinished(backend.cluster)):
         return []
     results: list[str] = []
 
@@ -44,10 +56,21 @@ async def supervise_without_screen(app: VmferryApp) -> list[str]:
     # Side by side, as on the board. One that waits must not leave another's migration unwatched.
     async with asyncio.TaskGroup() as operations:
         for entries in find_under_way(backend, journal):
-            operations.create_task(_finish(backend, entries, add_result))
-    for _, intent in journal.unfinished(backend.cluster):
-        add_result(f"not finished: {describe(intent)}")
+            operations.create_task(_finish(backend, _release_spared(entries, spared), add_result))
+    for path, intent in journal.unfinished(backend.cluster):
+        if path not in spared:
+            add_result(f"not finished: {describe(intent)}")
     return results
+
+
+def _release_spared(
+    entries: Sequence[JournalEntry], spared: Collection[Path]
+) -> list[JournalEntry]:
+    """Unlock the entries that are spared, and return the others."""
+    for entry in entries:
+        if entry.path in spared:
+            entry.release()
+    return [entry for entry in entries if entry.path not in spared]
 
 
 async def _finish(

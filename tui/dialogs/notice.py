@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import ClassVar
 
@@ -31,7 +31,8 @@ _FOLDED = "… History ({}) has the whole error"
 class Dialog(Modal[bool]):
     """Returns whether it was confirmed. Without `confirm` it can only be closed. Enter closes it:
     to confirm takes a step to the other button, or `confirm_key`. `keys` close it, and go to the
-    screen below. `renew` returns what it shows by now."""
+    screen below. `renew` returns what it shows by now. `others`: further buttons, each with an
+    action of its own."""
 
     AUTO_FOCUS = "#close"
 
@@ -50,6 +51,7 @@ class Dialog(Modal[bool]):
         keys: Collection[str] = (),
         confirm_key: str | None = None,
         renew: Callable[[], Shown] | None = None,
+        others: Sequence[Button] = (),
     ) -> None:
         super().__init__(classes="-bad" if bad else None)
         self._heading = title
@@ -59,6 +61,7 @@ class Dialog(Modal[bool]):
         self._keys_for_below = keys
         self._confirm_key = confirm_key
         self._renew = renew
+        self._others = others
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
@@ -68,6 +71,7 @@ class Dialog(Modal[bool]):
             with Vertical(id="foot"), Horizontal(id="buttons"):
                 if self._confirm is not None:
                     yield Button(self._confirm, id="confirm", variant="primary")
+                yield from self._others
                 yield Button(self._close, id="close")
 
     def on_mount(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from textual.content import Content
+from textual.widgets import Button
 
 from backends.model.keys import own_key
 from backends.operations.workflows.reboot.journal import name_with_verb
@@ -13,8 +14,20 @@ from widgets.base.content import styled
 from widgets.base.marks import Tone
 
 GOES_ON = (
-    "Running migrations continue. Queued moves are not started. "
+    "Running migrations continue unwatched. Queued moves are not started. "
     "vmferry cleans up at its next start."
+)
+_WAIT = (
+    "The board closes, but vmferry watches over running migrations until they end. "
+    "Then it cleans up and exits."
+)
+_AT_ONCE = (
+    "Running migrations continue unwatched. If one fails, its VM can stay blocked or be rebooted. "
+    "vmferry cleans up at its next start."
+)
+_EITHER_WAY = (
+    "Either way, waiting moves are called off, and an evacuation or a rolling reboot "
+    "goes no further."
 )
 _PREVENT = (
     "To prevent the reboot, stay and press {finish} to finish or guard the migration, "
@@ -36,13 +49,12 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
         ]
     if lines and under_way:
         lines += [Content("")]
-    lines += [styled(f"➜ {action.what}") for action in under_way]
-    return [*lines, Content(""), styled(GOES_ON)] if under_way else lines
+    return lines + [styled(f"➜ {action.what}") for action in under_way]
 
 
 def explain_no_switch(controller: Controller) -> Content | None:
     """Say why this cluster cannot be left for another now; `None` if it can."""
-    lines = [line for line in reasons_to_stay(controller) if line.plain not in ("", GOES_ON)]
+    lines = [line for line in reasons_to_stay(controller) if line.plain]
     if not lines:
         return None
     advice = styled("Switch when that has ended, or use a second terminal.")
@@ -50,18 +62,36 @@ def explain_no_switch(controller: Controller) -> Content | None:
 
 
 def quit_dialog(controller: Controller) -> Dialog:
+    """Confirming it waits for what is under way. A further button quits at once."""
+
     def current() -> Shown:
         lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]
-        again = styled(f"Press {own_key('q')} again to quit.")
-        return Content("\n").join([*lines, again]), ("D", "a")
+        if controller.runner.under_way:
+            lines += _explain_choices()
+        else:
+            lines += [styled(f"Press {own_key('q')} again to quit.")]
+        return Content("\n").join(lines), ("D", "a")
 
     text, keys = current()
+    can_wait = bool(controller.runner.under_way)
     return Dialog(
         "Quit vmferry?",
         text,
-        confirm="Quit",
+        confirm="Wait and quit" if can_wait else "Quit",
+        others=[Button("Quit at once", action="app.quit_at_once")] if can_wait else [],
         close="Stay",
         confirm_key="q",
         keys=keys,
         renew=current,
     )
+
+
+def _explain_choices() -> list[Content]:
+    return [
+        Content(""),
+        Content.assemble((f"Wait and quit ({own_key('q')}). ", "bold"), _WAIT),
+        Content(""),
+        Content.assemble(("Quit at once (Ctrl-C). ", "bold"), _AT_ONCE),
+        Content(""),
+        styled(_EITHER_WAY),
+    ]

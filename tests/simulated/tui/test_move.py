@@ -281,7 +281,7 @@ async def test_leftover_constraints_are_removed_when_confirmed(
         assert outline(writes(operator)) == ["clear web1"]
 
 
-async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
+async def test_quitting_at_once_disturbs_no_migration_and_the_next_start_finishes_it(
     tmp_path: Path,
 ) -> None:
     first = SimulatedBackend(nodes=3, vms=12, seed=1, speed=0, scenario="calm")
@@ -297,8 +297,9 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
         await operator.until(lambda: not operator.sees("Quit vmferry?"), "Enter stays")
         await operator.press("q")
         await operator.until_sees("Quit vmferry?")
-        await operator.press("q")
+        await operator.pilot.click(offset=operator.at("Quit at once  "))
         await operator.until(lambda: not operator.app.is_running, "left")
+        assert not operator.app.screen_lost.is_set()
         assert outline(writes(operator)) == ["move web1 bravo"]
     first.world.advance(60)
 

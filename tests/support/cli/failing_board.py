@@ -1,4 +1,4 @@
-"""Runs the board on a simulated cluster, as a process: `PART ARGS…`.
+"""Runs the board or a command on a simulated cluster, as a process: `PART ARGS…`.
 
 SIGUSR1 breaks that part of the screen. The migration of web1 crawls until SIGUSR2 makes it fail.
 At the end, `~/cluster.json` says what has become of the cluster.
@@ -49,9 +49,14 @@ def main() -> int:
     def on_ready(app: VmferryApp) -> None:
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGUSR1, break_screen, app)
-        loop.add_signal_handler(signal.SIGUSR2, fail_copy)
 
-    VmferryApp.on_ready = on_ready
+    open_backend = backend.open
+
+    async def open_and_listen() -> None:
+        asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, fail_copy)
+        await open_backend()
+
+    VmferryApp.on_ready, backend.open = on_ready, open_and_listen
     code = run_command_line(sys.argv[2:], lambda _: backend)
     cluster = backend.world.cluster()
     vm = cluster.vm("web1")

@@ -1,4 +1,4 @@
-"""The board loses its pseudo-terminal, or its code fails, while a VM migrates."""
+"""While a VM migrates, vmferry is quit, loses its pseudo-terminal, or meets a bug."""
 
 from __future__ import annotations
 
@@ -22,18 +22,29 @@ RESCUED = {"reboots": 0, "migrates": False, "clean": True}
 LEFT = {"reboots": 0, "migrates": True, "clean": False}
 
 
+def start(home: Path, failing: str, *words: str) -> Terminal:
+    program = TESTS / "support/cli/failing_board.py"
+    argv = [sys.executable, program, failing, *words, "--log", home / "log", "some-host"]
+    environment = {"HOME": str(home), "PYTHONPATH": str(ROOT), "TYPED": TYPED}
+    return Terminal(argv, environment)
+
+
 @contextmanager
 def migrating(home: Path, failing: str = "handler") -> Iterator[Terminal]:
-    program = TESTS / "support/cli/failing_board.py"
-    argv = [sys.executable, program, failing, "--log", home / "log", "some-host"]
-    environment = {"HOME": str(home), "PYTHONPATH": str(ROOT), "TYPED": TYPED}
-    with Terminal(argv, environment) as terminal:
+    with start(home, failing) as terminal:
         terminal.until_sees("web1")
         terminal.type("/web1\rmbr\r")
         terminal.until_sees("d Details")
         terminal.until_sees("Cancel")
         terminal.type("\r")
         terminal.until(lambda text: re.search(r"web1 → bravo.* [1-9]\d?%.*a Abort", text), "a copy")
+        yield terminal
+
+
+@contextmanager
+def migrating_by_command(home: Path) -> Iterator[Terminal]:
+    with start(home, "nothing", "migrate", "--yes", "web1", "bravo") as terminal:
+        terminal.until(lambda text: re.search(r"web1 .*\b[1-9]\d? ?%", text), "a copy")
         yield terminal
 
 
@@ -86,8 +97,54 @@ def test_the_wait_without_a_screen_can_be_ended(home, number):
     assert read_cluster(home) == LEFT
 
 
-def test_sigterm_waits_for_no_migration_even_if_sighup_follows(home):
-    with migrating(home) as terminal:
+@pytest.mark.parametrize("front_end", [migrating, migrating_by_command])
+def test_sigterm_waits_for_no_migration_even_if_sighup_follows(home, front_end):
+    with front_end(home) as terminal:
         terminal.process.terminate()
         assert terminal.hang_up() == 130
+    assert read_cluster(home) == LEFT
+
+
+def test_a_copy_that_fails_after_quitting_is_rescued(home):
+    with migrating(home) as terminal:
+        terminal.type("q")
+        terminal.until_sees("Wait and quit")
+        terminal.type("q")
+        terminal.until_writes("starts nothing new")
+        assert terminal.echoes
+        terminal.process.send_signal(signal.SIGHUP)
+        terminal.process.send_signal(signal.SIGUSR2)
+        assert terminal.end() == 0
+    assert read_cluster(home) == RESCUED
+
+
+@pytest.mark.parametrize("first", ["q", "\x03"], ids=["q", "Ctrl-C"])
+def test_ctrl_c_quits_at_once(home, first):
+    with migrating(home) as terminal:
+        terminal.type(first)
+        terminal.until_sees("Quit at once")
+        terminal.type("\x03")
+        assert terminal.end() == 0
+    assert read_cluster(home) == LEFT
+
+
+async def test_a_command_rescues_a_copy_that_fails_after_a_hang_up(home):
+    with migrating_by_command(home) as terminal:
+        terminal.close()
+        await until(lambda: "the screen is lost" in (home / "log").read_text(), "noticed")
+        terminal.process.send_signal(signal.SIGHUP)
+        terminal.process.send_signal(signal.SIGUSR2)
+        assert terminal.process.wait(timeout=PATIENCE_S) == 130
+    assert read_cluster(home) == RESCUED
+    assert "Traceback" not in (home / "log").read_text()
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_the_wait_of_a_command_can_be_ended(home, number):
+    with migrating_by_command(home) as terminal:
+        terminal.process.send_signal(signal.SIGHUP)
+        terminal.until_writes("starts nothing new")
+        terminal.process.send_signal(number)
+        assert terminal.end() == 130
+    assert "detached" in terminal.written
     assert read_cluster(home) == LEFT

@@ -1,9 +1,11 @@
-"""Finishes what earlier runs left unfinished on this cluster, before a command changes anything."""
+"""Finishes what earlier runs left unfinished, and what a command has under way at a hang-up."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from functools import partial
+from pathlib import Path
 
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent, RescueIntent, SupervisionIntent
@@ -14,6 +16,8 @@ from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.workflows.fixes.deferred import waiting
 from tui.cli.runner.consent import ask, can_ask
 from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.signals import INTERRUPTION
+from tui.cli.unattended import SUPERVISING, finish_under_way
 
 
 async def finish_interrupted(
@@ -97,10 +101,39 @@ async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:
 
 
 async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressPrinter) -> None:
+    journal = Journal(entry.path.parent)
+    unfinished = journal.unfinished(backend.cluster)
+    of_other_runs = {path for path, intent in unfinished if intent.run != entry.intent.run}
     try:
         await printer.follow(partial(resume, backend, entry))
     except VmferryError as error:
         printer.print_text(f"that failed; {error}")
     except asyncio.CancelledError:
-        printer.print_text("detached: it remains unfinished until the next start")
+        if not await finish_after_hang_up(backend, journal, printer, of_other_runs):
+            printer.print_text("detached: it remains unfinished until the next start")
         raise
+
+
+async def finish_after_hang_up(
+    backend: Backend, journal: Journal, printer: ProgressPrinter, spared: Collection[Path]
+) -> bool:
+    """If a hang-up has cancelled the command, see its migrations to their end. Return whether
+    there are results, and they have been printed.
+
+    `spared`: the journal entries of other runs, which the operator has not agreed to finish.
+    """
+    interruption = INTERRUPTION.get()
+    if interruption is None or not interruption.may_wait:
+        return False
+    printer.print_text(SUPERVISING)
+    interruption.is_waiting = True
+    try:
+        # In a task that was cancelled, Python 3.11.2 turns each timeout into a cancellation.
+        results = await asyncio.create_task(finish_under_way(backend, journal, spared))
+    except asyncio.CancelledError:  # Ctrl-C or SIGTERM
+        return False
+    finally:
+        interruption.is_waiting = False
+    for line in results:
+        printer.print_text(line)
+    return bool(results)

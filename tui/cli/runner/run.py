@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 
 from msgspec import Struct
 
@@ -29,7 +30,7 @@ from tui.cli.formats.proposal import proposal_document, show_proposal
 from tui.cli.runner.consent import first_choice, obtain_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.runner.progress import ProgressPrinter
-from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.resume import finish_after_hang_up, finish_interrupted
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
@@ -112,7 +113,10 @@ class Invocation(Struct, frozen=True):
         def interrupted(last: Progress | None) -> str:
             return left_behind(last) if last else "interrupted: nothing was changed"
 
-        await run_workflow(self.printer, subject, workflow, interrupted)
+        journal = self.context.journal
+        earlier = {path for path, _ in journal.unfinished(self.backend.cluster)}
+        finish = partial(finish_after_hang_up, self.backend, journal, self.printer, earlier)
+        await run_workflow(self.printer, subject, workflow, interrupted, finish)
         return True
 
 
@@ -186,11 +190,13 @@ async def run_workflow(
     subject: Subject,
     workflow: RunWorkflow,
     interrupted: Callable[[Progress | None], str],
+    finish: Callable[[], Awaitable[bool]] | None = None,
 ) -> None:
     """Run a workflow, which begins with its question for confirmation, and report how it ended.
 
     `interrupted` returns the message for an operator who cancels it. Its argument is the last
-    report, or `None` if nothing had been sent. Raises what the workflow raises.
+    report, or `None` if nothing had been sent. `finish` comes before that, and returns whether it
+    has outdated the message. Raises what the workflow raises.
     """
     printer.last = None
     try:
@@ -201,7 +207,8 @@ async def run_workflow(
             printer.print_text(subject.words())
         raise
     except asyncio.CancelledError:
+        has_gone_on = printer.last is not None and finish is not None and await finish()
         printer.print_json("interrupted", {**subject.name, **subject.state()})
-        printer.print_text(interrupted(printer.last))
+        printer.print_text(subject.words() if has_gone_on else interrupted(printer.last))
         raise
     printer.print_json("done", {**subject.name, **subject.state()})
