@@ -387,6 +387,12 @@ class Migration(msgspec.Struct, frozen=True):
     stalled: bool = False
     """Whether the passes no longer shrink."""
     preparation: Preparation | None = None
+    sent_bytes: int | None = None
+    """The memory that has been sent in all passes, without empty pages."""
+    used_bytes: int | None = None
+    """The most of the guest's memory that is not empty, judged by QEMU's resident size."""
+    data_rate_bytes_per_s: int | None = None
+    """The rate when data was last sent. `rate_bytes_per_s` drops while empty pages are skipped."""
 
     @property
     def activity(self) -> str:
@@ -396,15 +402,34 @@ class Migration(msgspec.Struct, frozen=True):
         return self.preparation.value if self.preparation else "migrating"
 
     @property
+    def unsent_bytes(self) -> int | None:
+        """The most that this pass still has to send. Unlike `remaining_bytes`, it leaves out the
+        memory that is known to be empty."""
+        remaining, used, sent = self.remaining_bytes, self.used_bytes, self.sent_bytes
+        if remaining is None or used is None or sent is None or (self.iteration or 1) > 1:
+            return remaining
+        # A guest that was partly swapped out has more to send than was resident.
+        return remaining if sent > used else min(remaining, used - sent)
+
+    @property
+    def size_bytes(self) -> int | None:
+        """The most that the first pass sends in all. `percent` is a share of this."""
+        total, sent, unsent = self.total_bytes, self.sent_bytes, self.unsent_bytes
+        if not total or sent is None or unsent is None:
+            return total
+        return sent + unsent if (self.iteration or 1) == 1 else min(total, self.used_bytes or total)
+
+    @property
     def percent(self) -> float | None:
-        """How much memory is copied, 0–100. After the first pass it is what the last whole pass
-        has achieved, so that it does not swing with each."""
+        """How much of the memory in use is copied, 0–100. After the first pass it is what the last
+        whole pass has achieved, so that it does not swing with each."""
         if self.phase in (Phase.SWITCHING, Phase.STOPPING):
             return 100.0
-        if not self.total_bytes or self.remaining_bytes is None:
+        size, unsent = self.size_bytes, self.unsent_bytes
+        if not size or unsent is None:
             return None
-        left_bytes = self.pass_bytes[-1] if self.pass_bytes else self.remaining_bytes
-        return 100.0 * max(0.0, min(1.0, 1 - left_bytes / self.total_bytes))
+        left_bytes = self.pass_bytes[-1] if self.pass_bytes else unsent
+        return 100.0 * max(0.0, min(1.0, 1 - left_bytes / size))
 
 
 class Failure(msgspec.Struct, frozen=True):

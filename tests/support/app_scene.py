@@ -114,11 +114,13 @@ def switch_off_protection(operator: Operator) -> None:
 
 async def choose_way_out(operator: Operator, wanted: str) -> None:
     """Open the dialog for a stalled migration, and step to one of its choices."""
-    choices = ["Finish", "Abort", "Keep copying", "Raise"]
-    for number, choice in enumerate(choices[: choices.index(wanted) + 1]):
-        await operator.press("o" if number else "D")
-        await operator.until(
-            lambda choice=choice: re.search(f"▸ +{choice}", operator.screen_text()),
-            choice,
-            step_s=0,
-        )
+
+    def chosen() -> str | None:
+        found = re.search("▸ +(Finish|Abort|Keep copying|Raise)", operator.screen_text())
+        return found[1] if found else None
+
+    seen: list[str | None] = [None]
+    while seen[-1] != wanted:
+        await operator.press("o" if seen[1:] else "D")
+        await operator.until(lambda: chosen() not in seen, "another choice", step_s=0)
+        seen.append(chosen())

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from enum import Enum, auto
 from functools import partial
 
 from backends.analysis.moves.forecast import (
     LONGEST_DOWNTIME_MS,
     forecast_copy,
+    helpful_downtime_ms,
     needed_downtime_ms,
     needed_rate_bytes_per_s,
     suggest_speed,
@@ -21,6 +23,7 @@ from backends.model.replace import replace
 from backends.model.text import rate_text
 from backends.operations.supervising.rescue.jobs import tune_migration
 from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.workflows.rescue import why_no_rescue
 from tui.action import ActionSpec, Scope
 from tui.actions.live_dialog import following_migration
 from tui.actions.rescue import RescueAction
@@ -28,6 +31,7 @@ from tui.dialogs.content import (
     Answer,
     Confirmation,
     Line,
+    Make,
     commands_lines,
     heading,
     plain,
@@ -62,6 +66,16 @@ LIVE_MS = 1000
 Then = Callable[[Command], None]
 
 
+class _Choice(Enum):
+    PAUSE = auto()
+    ABORT = auto()
+    GUARD = auto()
+    SPEED = auto()
+
+
+_RESCUE_MODES = {_Choice.ABORT: RescueMode.ABORT, _Choice.GUARD: RescueMode.GUARD}
+
+
 class _TuneAction(ABC):
     title: str
     """A format string that takes the VM's name."""
@@ -70,7 +84,8 @@ class _TuneAction(ABC):
         self._runner = runner
 
     @abstractmethod
-    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation: ...
+    def _open(self, vm: VM) -> Make:
+        """Return what makes the dialog, from now until it is closed."""
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return chosen.vm is not None and cluster.migration(chosen.vm) is not None
@@ -83,7 +98,7 @@ class _TuneAction(ABC):
 
     def begin(self, chosen: Selection) -> None:
         if (vm := self._runner.vm_or_warn(chosen)) is not None:
-            self._runner.propose(self.title.format(vm.id), partial(self._make_dialog, vm))
+            self._runner.propose(self.title.format(vm.id), self._open(vm))
 
     def _help(self, vm: str, command: Command) -> None:
         action = RunningAction(
@@ -96,7 +111,10 @@ class _TuneAction(ABC):
 class SpeedAction(_TuneAction):
     title = "Migrate {0} faster"
 
-    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation:
+    def _open(self, vm: VM) -> Make:
+        return lambda _: self._make_dialog(vm)
+
+    async def _make_dialog(self, vm: VM) -> Confirmation:
         migration = self._runner.backend.cluster.migration(vm.id)
         dialog = _speed_dialog(vm, migration, partial(self._help, vm.id))
         return following_migration(dialog, self._runner, vm.id)
@@ -109,51 +127,70 @@ class FinishAction(_TuneAction):
 
     def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
         super().__init__(runner)
-        self._rescues = (
-            RescueAction(runner, queue, lambda _: RescueMode.ABORT),
-            RescueAction(runner, queue, lambda _: RescueMode.GUARD),
-        )
+        self._rescues = {
+            _Choice.ABORT: RescueAction(runner, queue, lambda _: RescueMode.ABORT),
+            _Choice.GUARD: RescueAction(runner, queue, lambda _: RescueMode.GUARD),
+        }
 
-    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation:
+    def _open(self, vm: VM) -> Make:
+        """The choices that work come first, and keep their order while the dialog is open."""
+        choices = sorted(_Choice, key=lambda choice: not self._works(vm, choice))
+        return partial(self._make_dialog, vm, choices)
+
+    def _works(self, vm: VM, choice: _Choice) -> bool:
         migration = self._runner.backend.cluster.migration(vm.id)
+        if migration is None:
+            return False
+        if choice is _Choice.PAUSE:
+            return helpful_downtime_ms(migration) is not None
+        if choice is _Choice.SPEED:
+            return suggest_speed(vm, migration) is not None
+        return why_no_rescue(self._runner.context, vm, _RESCUE_MODES[choice]) is None
+
+    async def _make_dialog(self, vm: VM, choices: Sequence[_Choice], variant: int) -> Confirmation:
+        migration, chosen = self._runner.backend.cluster.migration(vm.id), choices[variant]
         if migration is None:
             return refused(f"{vm.id} is not being migrated")
         if migration.phase is not Phase.COPYING:
-            return refused(_not_copying(vm, migration))
-        if 0 < variant <= len(self._rescues):
-            dialog = await self._rescues[variant - 1].make_dialog(vm)
+            return _explain(_not_copying(vm, migration))
+        if chosen in self._rescues:
+            dialog = await self._rescues[chosen].make_dialog(vm)
         else:
-            tune = _speed_dialog if variant else _pause_dialog
+            tune = _pause_dialog if chosen is _Choice.PAUSE else _speed_dialog
             dialog = tune(vm, migration, partial(self._help, vm.id))
             dialog = following_migration(dialog, self._runner, vm.id)
-        choices = tuple(_list_choices(migration, variant))
         return replace(
             dialog,
-            lines=(*choices, plain(""), *dialog.lines),
+            lines=(*_list_choices(vm, migration, choices, chosen), plain(""), *dialog.lines),
             option="next choice",
             variants=len(choices),
             lists_variants=True,
         )
 
 
-def _list_choices(migration: Migration, chosen: int) -> Iterator[Line]:
+def _list_choices(
+    vm: VM, migration: Migration, choices: Sequence[_Choice], chosen: _Choice
+) -> Iterator[Line]:
     """Only the chosen pause is named: a figure that changes would look like a change of the plan
     of an abort."""
-    needed_ms = None if chosen else needed_downtime_ms(migration)
-    texts = (
-        f"Finish with a pause{f' of {pause_text(needed_ms)}' if needed_ms else ''}",
-        f"Abort: the guest stays on {migration.source}",
-        "Keep copying: the timeout will not reboot the guest",
-        "Raise the speed limit",
-    )
-    for number, text in enumerate(texts):
-        yield point(text, Tone.STRONG, "▸") if number == chosen else point(text, Tone.TEXT, " ")
+    needed_ms = needed_downtime_ms(migration) if chosen is _Choice.PAUSE else None
+    texts = {
+        _Choice.PAUSE: f"Finish with a pause{f' of {pause_text(needed_ms)}' if needed_ms else ''}",
+        _Choice.ABORT: f"Abort: the guest stays on {migration.source}",
+        _Choice.GUARD: "Keep copying: the timeout will not reboot the guest",
+        _Choice.SPEED: "Raise the speed limit",
+    }
+    if vm.migrate_to_on_fail == "block":  # No reboot is to be feared.
+        texts[_Choice.GUARD] = "Keep copying for as long as possible"
+    for choice in choices:
+        tone, mark = (Tone.STRONG, "▸") if choice is chosen else (Tone.TEXT, " ")
+        yield point(texts[choice], tone, mark)
 
 
 def _pause_dialog(vm: VM, migration: Migration, then: Then) -> Confirmation:
-    needed_ms = needed_downtime_ms(migration)
-    if needed_ms is None or needed_ms > LONGEST_DOWNTIME_MS:
-        return refused(_no_downtime(vm, migration))
+    needed_ms = helpful_downtime_ms(migration)
+    if needed_ms is None:
+        return _explain(_no_downtime(vm, migration))
     command = guest_commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
     pause, is_long = pause_text(needed_ms), needed_ms > LIVE_MS
     effect = f"the guest does not respond for {pause} during switch-over"
@@ -173,11 +210,11 @@ def _speed_dialog(vm: VM, migration: Migration | None, then: Then) -> Confirmati
     if migration is None:
         return refused(f"{vm.id} is not being migrated")
     if migration.phase is not Phase.COPYING:
-        return refused(_not_copying(vm, migration))
+        return _explain(_not_copying(vm, migration))
     command = suggest_speed(vm, migration)
     known = (heading("What is known"), *_speeds(vm, migration))
     if command is None:
-        return refused(_no_speed(vm, migration), *known)
+        return _explain(_no_speed(vm, migration), *known)
     return Confirmation(
         lines=(
             plain(f"{command.purpose[:1].upper()}{command.purpose[1:]}."),
@@ -188,6 +225,11 @@ def _speed_dialog(vm: VM, migration: Migration | None, then: Then) -> Confirmati
         ),
         enter=Answer("Apply", lambda: then(command)),
     )
+
+
+def _explain(reason: str, *more: Line) -> Confirmation:
+    """A choice that would not help now. Nothing is wrong, so it does not look like a refusal."""
+    return Confirmation((point(reason), *more))
 
 
 def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
@@ -219,7 +261,7 @@ def _no_downtime(vm: VM, migration: Migration) -> str:
     if not migration.pass_bytes:
         return (
             f"the first pass over the memory of {vm.id} is still running, so the pause that it "
-            "needs is not known yet. Try again in a moment"
+            "needs is not known yet"
         )
     if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
         return f"the migration speed of {vm.id} is not known, so neither is the pause that it needs"

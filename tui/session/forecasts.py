@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.analysis.health.events import Event
-from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copy
+from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copies
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
 from backends.model.keys import own_key
@@ -22,7 +22,7 @@ class MigrationWarnings:
 
     def follow(self, cluster: Cluster) -> Iterator[Event]:
         """Take a new state; returns a warning once for each migration."""
-        self.forecasts = {each.vm: forecast_copy(each) for each in cluster.migrations}
+        self.forecasts = forecast_copies(cluster)
         self._told &= self.forecasts.keys()
         for vm, forecast in self.forecasts.items():
             if forecast.bad and vm not in self._told:

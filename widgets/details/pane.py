@@ -10,10 +10,15 @@ from textual.content import Content
 
 from backends.analysis.constraints import still_moved
 from backends.analysis.health.problems import Assessment, ProblemKind
-from backends.analysis.moves.forecast import Forecast, reboots_in_s
+from backends.analysis.moves.forecast import (
+    Forecast,
+    helpful_downtime_ms,
+    reboots_in_s,
+    suggest_speed,
+)
 from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
-from backends.analysis.preconditions import Unmet, unprotected
+from backends.analysis.preconditions import unprotected
 from backends.analysis.states import is_stale, silent_nodes
 from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
@@ -144,9 +149,7 @@ def vm_lines(
     yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))
     if (migration := cluster.migration(vm.id)) is not None:
         forecast = assessment.forecasts.get(vm.id)
-        left_s = reboots_in_s(vm, migration)
-        barred = unprotected(cluster, vm)
-        yield from _migration(vm, migration, forecast, left_s, barred, copy_chart)
+        yield from _migration(cluster, vm, migration, forecast, copy_chart)
     elif vm.state in (VMState.BLOCKED, VMState.FAILED):
         yield Content("")
         yield keyed("a", "recover it: its guest is not restarted")
@@ -227,11 +230,10 @@ def _place(vm: VM) -> Content:
 
 
 def _migration(
+    cluster: Cluster,
     vm: VM,
     migration: Migration,
     forecast: Forecast | None,
-    left_s: float | None,
-    barred: Unmet | None,
     chart: Iterable[Content],
 ) -> Iterator[Content]:
     yield from heading("Migration")
@@ -241,9 +243,9 @@ def _migration(
     full, rest = gauge_parts(percent, 24)
     number = styled(f" {percent_text(percent)}")
     yield Content.assemble(styled(full, Tone.BUSY), styled(rest, Tone.FAINT), number)
-    yield from _forecast(vm, migration, forecast, left_s, barred)
+    yield from _forecast(cluster, vm, migration, forecast)
     yield from chart
-    left, total = bytes_text(migration.remaining_bytes), bytes_text(migration.total_bytes)
+    left, total = bytes_text(migration.unsent_bytes), bytes_text(migration.size_bytes)
     yield field("left", f"{left} of {total}")
     yield field("rate", rate_text(migration.rate_bytes_per_s))
     yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
@@ -254,35 +256,34 @@ def _migration(
         yield field("throttled", f"{migration.throttle_percent} % of its CPU time")
     yield field("downtime", _downtime(migration))
     yield field("elapsed", duration_text(migration.elapsed_s))
-    eta = duration_text(forecast.eta_s if forecast is not None else None)
-    yield field("arrives in", f"{eta}, timeout in {duration_text(migration.deadline_s)}")
+    time_left = forecast.time_left if forecast is not None else None
+    yield field("time left", time_left.text if time_left is not None else None)
+    yield field("timeout in", duration_text(migration.deadline_s))
 
 
 def _forecast(
-    vm: VM,
-    migration: Migration,
-    forecast: Forecast | None,
-    left_s: float | None,
-    barred: Unmet | None,
+    cluster: Cluster, vm: VM, migration: Migration, forecast: Forecast | None
 ) -> Iterator[Content]:
-    """Why a copy will not arrive in time, when its guest is rebooted, and the keys that help.
-    `barred`: why the migration can be neither guarded nor aborted."""
+    """Why a copy will not arrive in time, what happens then, and the keys that help."""
     bad, guarded = forecast is not None and forecast.bad, vm.maintenance
+    left_s, barred = reboots_in_s(vm, migration), unprotected(cluster, vm)
     if guarded:
         yield styled(f"{GUARDED.glyph} {GUARDED.word}: a timeout will not reboot it", GUARDED.tone)
     if forecast is not None and bad:
         reboot = f"REBOOT in {duration_text(left_s)}: " if left_s is not None else ""
         yield styled(f"⚠ {reboot}{forecast.text}", FORECAST_MARKS[forecast.kind].tone)
+        if forecast.at_timeout and not reboot and not guarded:
+            yield styled(forecast.at_timeout)
     if migration.phase is Phase.COPYING:
-        if bad:
+        if bad and helpful_downtime_ms(migration) is not None:
             yield keyed("D", "allow more downtime")
-        if bad and vm.migration_speed_bytes_per_s:
+        if bad and suggest_speed(vm, migration) is not None:
             yield keyed("D", "raise its speed limit")
         if barred is not None and not guarded:
             why = f"it can be neither guarded nor aborted: {barred.option}"
             yield styled(why, Tone.WARN)
             return
-        if not guarded:
+        if not guarded and vm.migrate_to_on_fail != "block":
             yield keyed("D", "guard it: no restart at the timeout")
         yield keyed("a", "abort it: the guest stays where it is")
 

@@ -10,13 +10,14 @@ from backends.analysis.moves.forecast import (
     LONGEST_DOWNTIME_MS,
     ForecastKind,
     forecast_copy,
+    is_supervised,
+    may_be_late,
     needed_downtime_ms,
     reboots_in_s,
 )
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.commands import guest_commands
-from backends.model.record import Life
 from backends.model.text import duration_text
 
 _SUSPECT_FROM_PASS = 3
@@ -40,20 +41,18 @@ def needs_watching(migration: Migration) -> bool:
     return is_undecided and (migration.total_bytes is None or len(migration.pass_bytes) == 1)
 
 
-def _is_supervised(cluster: Cluster, vm: VM) -> bool:
-    """Return whether a running operation protects the migration, and will abort it in time."""
-    lives = {each.life for each in cluster.records if each.resource == vm.id}
-    return vm.migrate_to_on_fail == "block" and bool(lives & {Life.RUNNING, Life.NOT_ASKED})
-
-
 def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] | None:
     forecast, left_s = forecast_copy(migration), reboots_in_s(vm, migration)
-    if vm.maintenance or _is_supervised(cluster, vm):  # it may be late
+    if vm.maintenance or is_supervised(cluster, vm):  # it may be late
         return (Grade.WARNING, forecast.text) if forecast.kind is ForecastKind.STALLED else None
     reboot = f"REBOOT of {vm.id} in {duration_text(left_s)}"
     if forecast.bad:
         grade = Grade.WARNING if vm.migrate_to_on_fail == "block" else Grade.ERROR
         return grade, forecast.text if left_s is None else f"{reboot}, because {forecast.text}"
+    if left_s is not None and forecast.kind is ForecastKind.UNKNOWN and may_be_late(migration):
+        # A small resident size makes that unlikely, but the guest may be partly swapped out.
+        grade = Grade.ERROR if migration.used_bytes is None else Grade.WARNING
+        return grade, f"{reboot} unless much of the memory that is left to copy is empty"
     passes = migration.iteration or 1
     if left_s is not None and passes >= _SUSPECT_FROM_PASS and needs_watching(migration):
         return Grade.WARNING, f"{reboot} unless its migration finishes, which is in pass {passes}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from backends.analysis.moves.forecast import needed_downtime_ms
+from backends.analysis.moves.forecast import SURELY_IN_USE, needed_downtime_ms
 from backends.model.cluster import VM, Migration, Preparation
 from backends.model.migration import (
     DEFAULT_MAX_PAUSE_MS,
@@ -22,8 +22,6 @@ RATE_WINDOW_S = 30.0
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
-_SURELY_IN_USE = 0.5
-"""The share of a guest's resident memory that is taken to be neither empty nor QEMU's own."""
 _HOPELESS_RATIO = 20
 """A guest that dirties memory this many times faster than the copy sends it would have to lose
 more than 95 % of its CPU time for the copy to converge."""
@@ -42,7 +40,7 @@ class CopyMeter:
         self._effort: tuple[int, int | None] | None = None
         self._improved_at_s = 0.0
         self._rates: deque[tuple[float, int]] = deque()
-        self._unsent_bytes = _SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
+        self._unsent_bytes = SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
 
     def take(self, migration: Migration, pause_ms: int) -> None:
         """Update the measurements with a new state. `pause_ms`: the pause that is allowed now."""

@@ -1,4 +1,9 @@
-"""Whether a running memory copy will finish before its timeout, and what would help. Pure."""
+"""How long a running memory copy still takes, whether it will finish before its timeout, and what
+would help. Pure.
+
+Until two passes can be compared, nobody knows how many more will follow. So the time that is given
+until then is only that of the current pass, and says so.
+"""
 
 from __future__ import annotations
 
@@ -7,36 +12,49 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model.cluster import VM, Migration, Phase
+from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.commands import guest_commands
 from backends.model.plan import Command
+from backends.model.record import Life
+from backends.model.replace import replace
+from backends.model.text import duration_text
 
 LONGEST_DOWNTIME_MS = 30_000
 """A migration that pauses the guest for longer is no longer live."""
 SPEED_IS_KNOWN_AFTER_S = 5.0
+SURELY_IN_USE = 0.5
+"""The share of the memory that could be in use which is taken to be so."""
+MiB = 1 << 20
 _MARGIN = 1.2
 _NEARLY = 0.8
-MiB = 1 << 20
+_JITTER = 1.1
+"""The rate of a steady link is measured over a moment, and may be too high by this factor."""
+_EMPTY_PAGE_SHARE = 9 / 4096
+"""Of an empty page, only a header is sent."""
+_EMPTY_BYTES_PER_S = 2000 * MiB
+"""QEMU looks through empty memory at least this fast."""
 
 
 class ForecastKind(StrEnum):
     FITS = "fits"
     LATE = "late"
-    """The copy would end, but after the timeout."""
+    """The copy is likely to end after the timeout."""
     STALLED = "stalled"
     """The copy never ends at the current rates."""
     UNKNOWN = "unknown"
 
 
 class TimeLeft(Struct, frozen=True):
-    """How long a copy still takes at the current rates. A bound that is not known is `None`."""
+    """How long a copy still takes at the current rates."""
 
     least_s: float | None
+    """A lower bound for the whole copy, if one is known."""
     most_s: float | None
+    """An upper bound for the current pass. More passes may follow."""
     text: str
-    """Such as `about 0:12`, `at most 6:44` or `0:40 to 2:10`."""
+    """Such as `about 0:12` or `at most 6:44 of this pass`."""
     short: str
-    """The same for a narrow card, such as `~0:12` or `≤6:44`."""
+    """For a narrow card, such as `~0:12`. It has no room to name a pass, so it claims no bound."""
 
 
 class Forecast(Struct, frozen=True):
@@ -44,50 +62,117 @@ class Forecast(Struct, frozen=True):
 
     kind: ForecastKind
     text: str
-    eta_s: float | None = None
-    """Seconds until arrival, if known."""
     time_left: TimeLeft | None = None
     at_timeout: str | None = None
     """What will happen to a late or stalled copy at its timeout, as a sentence."""
+    eta_s: float | None = None
 
     @property
     def bad(self) -> bool:
         return self.kind in (ForecastKind.LATE, ForecastKind.STALLED)
 
 
+def forecast_copies(cluster: Cluster) -> dict[str, Forecast]:
+    """The forecast for each migration, by VM, with what will happen to those in trouble."""
+    forecasts = {}
+    for migration in cluster.migrations:
+        forecast, vm = forecast_copy(migration), cluster.vm(migration.vm)
+        if forecast.bad and vm is not None:
+            forecast = replace(forecast, at_timeout=_describe_timeout(cluster, vm, migration))
+        forecasts[migration.vm] = forecast
+    return forecasts
+
+
 def forecast_copy(migration: Migration) -> Forecast:
     """How this migration will end if nothing changes."""
-    vm, deadline_s, eta_s = migration.vm, migration.deadline_s, migration.eta_s
+    vm, deadline_s = migration.vm, migration.deadline_s
     if migration.phase in (Phase.SWITCHING, Phase.STOPPING):
         return Forecast(ForecastKind.FITS, f"the memory of {vm} has been copied: {migration.phase}")
     if migration.phase is not Phase.COPYING or migration.preparation:
         return Forecast(ForecastKind.UNKNOWN, f"the migration of {vm} has not started copying")
     if migration.stalled:
         return Forecast(ForecastKind.STALLED, _why_stalled(migration))
-    least_s = eta_s if eta_s is not None else _rest_of_pass_s(migration)
-    if least_s is not None and deadline_s is not None and least_s > deadline_s:
-        text = (
-            f"{vm} needs another {least_s:.0f} s, but the timeout of migrate_to expires in "
-            f"{deadline_s:.0f} s"
-        )
-        return Forecast(ForecastKind.LATE, text, eta_s=eta_s)
-    if eta_s is None:
+    left = estimate_time_left(migration)
+    if left is None:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
-    text = f"{vm} arrives in about {eta_s:.0f} s"
+    text = f"{vm} has {left.text} left"
     if deadline_s is None:
-        return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is not known", eta_s=eta_s)
-    return Forecast(ForecastKind.FITS, text, eta_s=eta_s)
+        return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is not known", left)
+    if _is_late(migration, deadline_s):
+        text = (
+            f"{vm} is likely to miss the timeout of migrate_to in {duration_text(deadline_s)}, "
+            f"with {left.text} left"
+        )
+        return Forecast(ForecastKind.LATE, text, left)
+    kind = ForecastKind.UNKNOWN if migration.eta_s is None else ForecastKind.FITS
+    return Forecast(kind, text, left)
+
+
+def estimate_time_left(migration: Migration) -> TimeLeft | None:
+    """The time that every front end shows; `None` if there is none, as for a stalled copy."""
+    if migration.phase is not Phase.COPYING or migration.stalled:
+        return None
+    pass_s = _rest_of_pass_s(migration)
+    most_s = None if pass_s is None else math.ceil(_JITTER * pass_s) or 1
+    is_first_pass = (migration.iteration or 1) == 1
+    least_s = None if pass_s is None or is_first_pass else pass_s / _JITTER
+    if migration.eta_s is not None:
+        time = duration_text(max(1, migration.eta_s))
+        return TimeLeft(least_s, most_s, f"about {time}", f"~{time}")
+    if most_s is None:
+        return None
+    time = duration_text(most_s)
+    return TimeLeft(least_s, most_s, f"at most {time} of this pass", f"~{time}")
 
 
 def _rest_of_pass_s(migration: Migration) -> float | None:
-    remaining, rate = migration.remaining_bytes, migration.rate_bytes_per_s
-    elapsed_s = migration.elapsed_s or 0.0
-    if remaining is None or not rate or elapsed_s < SPEED_IS_KNOWN_AFTER_S:
+    """The time until this pass ends, if all memory that may be in use has to be sent."""
+    remaining, unsent = migration.remaining_bytes, migration.unsent_bytes
+    rate = migration.data_rate_bytes_per_s or migration.rate_bytes_per_s
+    if remaining is None or unsent is None or not rate:
         return None
-    if migration.pass_bytes:
-        return remaining / rate
-    # Empty pages cost almost nothing, so what is left can fall faster than bytes are sent.
-    return remaining / max(rate, ((migration.total_bytes or 0) - remaining) / elapsed_s)
+    empty = remaining - unsent
+    return (unsent + _EMPTY_PAGE_SHARE * empty) / rate + empty / _EMPTY_BYTES_PER_S
+
+
+def _is_late(migration: Migration, deadline_s: float) -> bool:
+    """Whether the copy is likely to take longer than that."""
+    if migration.eta_s is not None:
+        return migration.eta_s > deadline_s
+    pass_s = _rest_of_pass_s(migration) or 0.0
+    if not migration.pass_bytes and migration.used_bytes is None:
+        pass_s *= SURELY_IN_USE
+    return pass_s > deadline_s and may_be_late(migration)
+
+
+def may_be_late(migration: Migration) -> bool:
+    """Whether this pass would outlast the timeout if the rest of the memory were no emptier than
+    what has been copied."""
+    remaining, deadline_s = migration.remaining_bytes, migration.deadline_s
+    rate: float | None = migration.data_rate_bytes_per_s or migration.rate_bytes_per_s
+    elapsed_s = migration.elapsed_s or 0.0
+    if remaining is None or deadline_s is None or not rate or elapsed_s < SPEED_IS_KNOWN_AFTER_S:
+        return False
+    if not migration.pass_bytes:
+        # Empty pages cost almost nothing, so what is left can fall faster than bytes are sent.
+        rate = max(rate, ((migration.total_bytes or 0) - remaining) / elapsed_s)
+    return remaining / rate > deadline_s
+
+
+def is_supervised(cluster: Cluster, vm: VM) -> bool:
+    """Whether a running operation protects the migration, and will abort it in time."""
+    lives = {each.life for each in cluster.records if each.resource == vm.id}
+    return vm.migrate_to_on_fail == "block" and bool(lives & {Life.RUNNING, Life.NOT_ASKED})
+
+
+def _describe_timeout(cluster: Cluster, vm: VM, migration: Migration) -> str:
+    if vm.maintenance:
+        return f"{vm.id} is in maintenance mode, so the timeout will not reboot it."
+    if is_supervised(cluster, vm):
+        return f"vmferry aborts it before the timeout, and {vm.id} stays on {migration.source}."
+    if vm.migrate_to_on_fail == "block":
+        return f"At the timeout, Pacemaker blocks {vm.id}, and its guest keeps running."
+    return f"At the timeout, Pacemaker reboots {vm.id}, unless the copy is aborted safely first."
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:
@@ -107,10 +192,16 @@ def needed_downtime_ms(migration: Migration) -> int | None:
     return math.ceil(1000 * _MARGIN * pass_s / 50) * 50 or None
 
 
+def helpful_downtime_ms(migration: Migration) -> int | None:
+    """The needed downtime, if it is known and leaves the migration live."""
+    needed_ms = needed_downtime_ms(migration)
+    return needed_ms if needed_ms is not None and needed_ms <= LONGEST_DOWNTIME_MS else None
+
+
 def needed_rate_bytes_per_s(migration: Migration) -> float | None:
     """The rate at which the copy would end before the timeout; `None` if it is fast enough, or if
     that is unknown."""
-    left, deadline_s = migration.remaining_bytes, migration.deadline_s
+    left, deadline_s = migration.unsent_bytes, migration.deadline_s
     if left is None or not deadline_s or migration.rate_bytes_per_s is None:
         return None
     needed = _MARGIN * (left / deadline_s + (migration.dirty_rate_bytes_per_s or 0))

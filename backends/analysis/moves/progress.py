@@ -7,13 +7,16 @@ The reliable sign is whether each pass leaves less than the one before.
 
 from __future__ import annotations
 
+from backends.analysis.moves.forecast import estimate_time_left
 from backends.model.cluster import Migration, Phase, Preparation
 from backends.model.migration import QEMU_PAUSE_MS
 from backends.model.replace import replace
-from backends.model.text import bytes_text, span_text
+from backends.model.text import bytes_text
 
 KEPT_PASSES = 3
 _SHRINKS_BELOW = 0.9
+_MOSTLY_EMPTY = 8
+"""QEMU is skipping memory if it gets through this many times as much as it sends."""
 
 
 def track_passes(previous: Migration | None, migration: Migration) -> Migration:
@@ -25,16 +28,40 @@ def track_passes(previous: Migration | None, migration: Migration) -> Migration:
     if iteration < seen_iteration:
         passes = ()
     elif iteration > seen_iteration and migration.remaining_bytes is not None:
-        passes = (*passes, max(migration.remaining_bytes, _bytes_at_last_sync(migration)))
-    return judge_passes(replace(migration, pass_bytes=passes))
+        whole_bytes = _bytes_at_last_sync(previous, migration)
+        passes = (*passes, max(migration.remaining_bytes, whole_bytes))
+    data_rate = _find_data_rate(previous, migration)
+    return judge_passes(replace(migration, pass_bytes=passes, data_rate_bytes_per_s=data_rate))
 
 
-def _bytes_at_last_sync(migration: Migration) -> int:
+def _find_data_rate(previous: Migration | None, migration: Migration) -> int | None:
+    """A fall of the rate says nothing about the link while QEMU skips mostly empty pages."""
+    rate = migration.rate_bytes_per_s
+    if previous is None or not rate or previous.iteration != migration.iteration:
+        return rate
+    if previous.sent_bytes is None or migration.sent_bytes is None:
+        return rate
+    sent = migration.sent_bytes - previous.sent_bytes
+    passed = (previous.remaining_bytes or 0) - (migration.remaining_bytes or 0)
+    is_same_sample = passed == 0 and rate == previous.rate_bytes_per_s
+    if is_same_sample or passed > _MOSTLY_EMPTY * sent:
+        return max(rate, previous.data_rate_bytes_per_s or 0)
+    return rate
+
+
+def _bytes_at_last_sync(previous: Migration | None, migration: Migration) -> int:
     """A pass is first seen some time after it began. Once QEMU knows a dirty rate, its expected
-    downtime is the time that the whole pass takes."""
+    downtime is the time that the whole pass takes. For a moment, that is still the time of the pass
+    before, so it counts only as far as the bytes sent bear it out."""
     if not migration.dirty_rate_bytes_per_s:
         return 0
-    return (migration.downtime_ms or 0) * (migration.rate_bytes_per_s or 0) // 1000
+    expected = (migration.downtime_ms or 0) * (migration.rate_bytes_per_s or 0) // 1000
+    if previous is None or not previous.pass_bytes:
+        return expected
+    if previous.sent_bytes is None or migration.sent_bytes is None:
+        return expected
+    sent_of_this_pass = migration.sent_bytes - previous.sent_bytes - (previous.remaining_bytes or 0)
+    return min(expected, sent_of_this_pass + (migration.remaining_bytes or 0))
 
 
 def judge_passes(migration: Migration) -> Migration:
@@ -60,8 +87,8 @@ def judge_passes(migration: Migration) -> Migration:
     )
 
 
-def progress_text(migration: Migration) -> str:
-    """Describe what is known of the progress, such as `pass 4, 61 MiB left, 2 s to go`."""
+def progress_text(migration: Migration, *, is_narrow: bool = False) -> str:
+    """Describe what is known of the progress, such as `pass 4, 61 MiB left, about 0:02 to go`."""
     if migration.preparation is Preparation.OPENING_DISKS:
         return f"waiting for QEMU on {migration.target} to start and open its disks"
     if migration.phase is not Phase.COPYING or migration.percent is None:
@@ -71,11 +98,11 @@ def progress_text(migration: Migration) -> str:
         left = bytes_text(migration.pass_bytes[-1])
         words.append(f"stuck at {left}" if migration.stalled else f"{left} left")
     else:
-        words.append(f"{migration.percent:.0f} % of {bytes_text(migration.total_bytes)}")
+        words.append(f"{migration.percent:.0f} % of {bytes_text(migration.size_bytes)}")
     if migration.throttle_percent:
         words.append(f"throttled {migration.throttle_percent} %")
     if migration.stalled:
         words.append("does not converge")
-    elif migration.eta_s is not None:
-        words.append(f"{span_text(migration.eta_s)} to go")
+    elif time_left := estimate_time_left(migration):
+        words.append(f"{time_left.short if is_narrow else time_left.text} to go")
     return ", ".join(words)

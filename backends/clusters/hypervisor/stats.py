@@ -121,6 +121,8 @@ class Job(Struct, frozen=True):
     iteration: int | None = None
     downtime_ms: int | None = None
     throttle_percent: int | None = None
+    sent_bytes: int | None = None
+    """Without empty pages."""
 
 
 def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Domain:
@@ -259,6 +261,7 @@ def job(stats: Mapping[str, object]) -> Job | None:
         return Job(elapsed_s=elapsed / 1000 if elapsed is not None else None)
     page = _integer(stats.get("memory_page_size")) or 4096
     dirty_pages = _integer(stats.get("memory_dirty_rate"))
+    full_pages = _integer(stats.get("memory_normal"))
     return Job(
         elapsed_s=elapsed / 1000 if elapsed is not None else None,
         total_bytes=total,
@@ -268,6 +271,7 @@ def job(stats: Mapping[str, object]) -> Job | None:
         iteration=_integer(stats.get("memory_iteration")),
         downtime_ms=_integer(stats.get("downtime")),
         throttle_percent=_integer(stats.get("auto_converge_throttle")),
+        sent_bytes=full_pages * page if full_pages is not None else None,
     )
 
 

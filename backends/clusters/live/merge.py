@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from backends.analysis.moves.basis import used_bytes
 from backends.analysis.moves.progress import track_passes
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
 from backends.model.cluster import (
@@ -356,6 +357,8 @@ def _merge_migration(
         downtime_ms=job.downtime_ms,
         elapsed_s=round(elapsed, 1),
         throttle_percent=job.throttle_percent,
+        sent_bytes=job.sent_bytes,
+        used_bytes=(used_bytes(vm, vm.resident_bytes) or None) if vm.resident_bytes else None,
         deadline_s=(
             float(round(max(0.0, timeout_s - elapsed)))
             if copying and timeout_s is not None

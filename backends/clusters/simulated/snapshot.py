@@ -509,5 +509,7 @@ def migration_of(state: State, guest: Guest) -> Migration | None:
         deadline_s=deadline_s,
         pass_bytes=copy.pass_bytes,
         throttle_percent=copy.throttle_percent,
+        sent_bytes=round(copy.sent_bytes),
+        used_bytes=round(copy.total_bytes),
     )
     return judge_passes(migration)

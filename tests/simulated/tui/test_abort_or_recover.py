@@ -337,3 +337,18 @@ async def test_who_asks_why_a_guest_will_be_rebooted_can_prevent_it_there(
         await operator.until_sees(f"REBOOT of {migration.vm} in")  # though it was opened before
         await operator.press(key)
         await operator.until_sees(f"{asked} migration of {migration.vm}")
+
+
+async def test_in_the_first_pass_the_dialog_opens_on_a_choice_that_works(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=600)
+        operator.step_s = 0.25
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        assert not backend.cluster.migration("web1").pass_bytes
+        await operator.press("D")
+        await operator.until_sees("▸   Abort", step_s=0)
+        assert not operator.sees("REFUSED")

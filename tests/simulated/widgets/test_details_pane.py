@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from textual.app import App, ComposeResult
 
 from backends.analysis.health.assessment import judge_health
@@ -123,3 +124,11 @@ async def test_a_rescue_that_would_be_refused_is_not_offered() -> None:
         told = "\n".join(await lines(backend.cluster, backend.cluster.migrations[0].vm))
         assert "neither guarded nor aborted: enable-startup-probes is false" in told
         assert "guard it" not in told and "abort it" not in told
+
+
+@pytest.mark.parametrize(("on_fail", "is_offered"), [(None, True), ("block", False)])
+async def test_a_guard_is_offered_only_if_the_timeout_would_restart_the_guest(on_fail, is_offered):
+    cluster = migrating(make_cluster(), "web01", "node02")
+    vms = tuple(replace(vm, migrate_to_on_fail=on_fail) for vm in cluster.vms)
+    told = "\n".join(await lines(replace(cluster, vms=vms), "web01"))
+    assert ("guard it" in told) is is_offered

@@ -82,7 +82,7 @@ def _describe(migration: Migration, columns: int | None, used: int) -> str:
         return progress_words(migration)
     if columns >= _WIDE_FROM:
         return f"{draw_bar(migration, 20)} {progress_words(migration)}"
-    words = progress_text(migration)
+    words = progress_text(migration, is_narrow=True)
     with_bar = f"{draw_bar(migration, 10)} {words}"
     # The words say whether a migration is in trouble, so the bar gives way to them.
     return with_bar if used + len(with_bar) + 2 < columns else words

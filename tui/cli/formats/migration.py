@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from backends.analysis.moves.forecast import forecast_copy
 from backends.analysis.moves.progress import progress_text
 from backends.model.cluster import Migration, Phase
-from backends.model.text import rate_text, span_text
+from backends.model.text import duration_text, rate_text
 
 
 def progress_words(migration: Migration) -> str:
@@ -15,10 +16,9 @@ def progress_words(migration: Migration) -> str:
     words = [f"{migration.phase} {text}"]
     if migration.rate_bytes_per_s is not None:
         words.append(rate_text(migration.rate_bytes_per_s))
-    eta_s, deadline_s = migration.eta_s, migration.deadline_s
-    may_be_late = (migration.iteration or 0) > 2 if eta_s is None else eta_s >= (deadline_s or 0)
-    if deadline_s is not None and may_be_late:
-        words.append(f"timeout in {span_text(deadline_s)}")
+    is_dragging_on = (migration.iteration or 0) > 2 and migration.eta_s is None
+    if migration.deadline_s is not None and (is_dragging_on or forecast_copy(migration).bad):
+        words.append(f"timeout in {duration_text(migration.deadline_s)}")
     return ", ".join(words)
 
 
