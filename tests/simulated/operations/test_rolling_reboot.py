@@ -20,6 +20,7 @@ from backends.model.errors import Refused, Unreachable, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Context
 from backends.operations.progress import Progress, Stage
 from backends.operations.workflows.move.proposal import propose_move
@@ -209,6 +210,23 @@ async def test_node_that_stays_down_stops_rolling_reboot_until_repaired(
     await go_on(backend, journal)
     assert (rebooted(backend, guests), max(out)) == (set(RESTARTED), 1)
     assert_all_is_done(backend, journal, homes)
+
+
+async def test_a_stop_on_the_way_home_can_be_continued(backend, journal):
+    homes, queues = places(backend), []
+
+    def stop_the_return(queue):
+        if backend.world.state.hosts["charlie"].boots > 1 and not queues:
+            queues.append(queue)
+            queue.stop()
+
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    proposal = await propose_reboot(Context(backend, journal), plan, on_queue=stop_the_return)
+    error = await failure_of(run_proposal(proposal, proposal.stakes.full_consent, lambda _: None))
+    assert "the return of its VMs was stopped" in str(error) and "--continue" in str(error)
+    assert places(backend) != homes
+    await go_on(backend, journal)
+    assert (places(backend), boots_of_nodes(backend), marks(backend)) == (homes, [1, 1, 2], [])
 
 
 async def test_failed_migration_stops_the_rolling_reboot(

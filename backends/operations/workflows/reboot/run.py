@@ -502,7 +502,7 @@ class _Round:
         # The memory that a VM has just left behind shows only with the next measurement.
         await self._run.until(have_room, within_s=MEASURED_WITHIN_S)
         returns = await plan_returns(context, homes, self._reboot.restarted)
-        staying = returns.staying | await self._move_vms(context, returns.moves)
+        staying = returns.staying | await self._move_vms(context, node, returns.moves)
         for vm, home in find_vms_away(backend.cluster, homes).items():
             stay = staying.get(vm) or Stay(home, "it has left again")
             if any(each.resource == vm and each.displaced for each in backend.cluster.records):
@@ -513,8 +513,11 @@ class _Round:
             text = f"{vm} does not return to {home} ({stay.why})"
             self._report(Progress("", Stage.MOVING, text, is_note=True))
 
-    async def _move_vms(self, context: Context, verdicts: Sequence[Verdict]) -> dict[str, Stay]:
-        """Carry these moves out in a supervised queue, and return the VMs that it has skipped."""
+    async def _move_vms(
+        self, context: Context, node: str, verdicts: Sequence[Verdict]
+    ) -> dict[str, Stay]:
+        """Carry these moves out in a supervised queue, and return the VMs that it has skipped.
+        Raises `WorkflowFailed` if the operator stops it, so that the node's turn stays open."""
         moves = [move for verdict in verdicts for move in confirmed(verdict)]
         if not moves:
             return {}
@@ -524,6 +527,9 @@ class _Round:
             queue = MoveQueue(self._backend, moves, advised=advised, may_skip=True)
             self._on_queue(queue)
             await queue.run(run)
+        is_stopped = queue.state.stopped is not None
+        if is_stopped and find_due_back(self._backend.cluster, self._entry, node):
+            raise WorkflowFailed("the return of its VMs was stopped")
         skipped = queue.state.having(ItemState.SKIPPED)
         stays = {each.vm: Stay(each.move.node, each.text, is_fault=True) for each in skipped}
         return stays | find_held(self._backend.cluster, {vm: targets[vm] for vm in stays})
