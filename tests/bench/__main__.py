@@ -42,7 +42,7 @@ PARTS = (
     *fleet.PARTS,
     *live.PARTS,
 )
-FROM_OUTSIDE = ("drawing", "glass", "standby", *fleet.PARTS)
+FROM_OUTSIDE = ("drawing", "glass", "standby", "plan", "migrating", *fleet.PARTS)
 """These only start the command and read its terminal, so they can measure any commit."""
 SIZES = ("3/20", "8/200", "32/2000")
 REST_S = 7 * CALM_EVERY_S

@@ -26,10 +26,12 @@ def environment(home: Path) -> dict[str, str]:
 
 
 @contextmanager
-def board(ssh_config: Path, home: Path, *options: str) -> Iterator[Terminal]:
+def board(
+    ssh_config: Path, home: Path, *options: str, columns: int = 120, lines: int = 40
+) -> Iterator[Terminal]:
     """Open the board on the lab, and wait for its VMs. libvirt's numbers may come later."""
     argv = [str(VMFERRY), *options, "--ssh-config", str(ssh_config), "alpha"]
-    with Terminal(argv, environment(home)) as terminal:
+    with Terminal(argv, environment(home), columns=columns, lines=lines) as terminal:
         terminal.until(lambda text: "web1" in text and "cpu" in text, "the board")
         yield terminal
 

@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import changes, far, logs, migrations, past, verdicts, waits, wire
+from bench import changes, drag, far, logs, migrations, past, verdicts, waits, wire
 from bench.board import board
 from bench.result_row import Row
 from lab import Lab
@@ -23,6 +23,8 @@ from support.terminal import Terminal
 PARTS = (
     "cold",
     "verdicts",
+    "plan",
+    "migrating",
     "glass",
     "standby",
     "mark",
@@ -46,6 +48,10 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
             yield from waits.queries(lab, home)
         if "verdicts" in parts:
             yield verdicts.on_the_lab(lab)
+        if "plan" in parts:
+            yield from drag.plan(lab, home)
+        if "migrating" in parts:
+            yield from drag.migrating(lab, home)
         if "glass" in parts:
             with board(lab.ssh_config, home) as terminal:
                 yield glass(lab, terminal)
