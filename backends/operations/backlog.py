@@ -5,10 +5,12 @@ from __future__ import annotations
 from backends.analysis.moves.queue import ItemState
 from backends.backend import Backend
 from backends.model.errors import Refused, VmferryError, join_errors
+from backends.model.replace import replace
 from backends.operations.execution import run_proposal
 from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.sending.run import Run
 from backends.operations.workflows.move.proposal import MoveProposal, in_queue, moves_of
-from backends.operations.workflows.move.queue import MoveQueue
+from backends.operations.workflows.move.queue import MoveQueue, PartlyRefused
 from backends.operations.workflows.move.waves import Advice
 
 
@@ -20,6 +22,7 @@ class Backlog:
         self._proposals: dict[str, MoveProposal] = {}
         """By the VMs that they move."""
         self._has_ended = False
+        self._errors: list[VmferryError] = []
 
     @property
     def takes_more(self) -> bool:
@@ -36,8 +39,7 @@ class Backlog:
 
     async def run(self, report: ProgressCallback) -> None:
         """Carry out all proposals, then raise their errors. One that fails stops the later ones.
-        One that is refused has sent nothing, and does not."""
-        errors: list[VmferryError] = []
+        One that is refused, as a whole or in part, does not."""
 
         def report_step(progress: Progress) -> None:
             if not progress.partial:  # What was skipped is summed up in the end.
@@ -47,22 +49,36 @@ class Backlog:
             while proposal := self._find_next():
                 consent = proposal.stakes.full_consent
                 try:
-                    await run_proposal(in_queue(proposal, self.queue), consent, report_step)
+                    await run_proposal(self._make_turn(proposal), consent, report_step)
                 except Refused as refusal:
-                    errors.append(refusal)
+                    self._errors.append(refusal)
                     self.queue.skip_waiting(moves_of(proposal), refusal.what)
                 except VmferryError as failure:
-                    errors.append(failure)
+                    self._errors.append(failure)
                     self.queue.halt(failure.what)
         finally:
             self._has_ended = True
             self.queue.states.close()
-        if errors:
-            raise join_errors(errors)
+        if self._errors:
+            raise join_errors(self._errors)
         moves = [item.move for item in self.queue.state.items]
         if not moves:
             report(Progress("", Stage.DONE, "every move was cancelled", partial=True))
         self.queue.report_skipped(moves, report)
+
+    def _make_turn(self, proposal: MoveProposal) -> MoveProposal:
+        """Return the proposal for its turn in the queue. If only some of its moves are refused, the
+        turn ends as usual, with the check of the guests, and the error is kept for the end."""
+        turn = in_queue(proposal, self.queue)
+
+        async def take_turn(confirmed: MoveProposal, run: Run) -> None:
+            try:
+                await turn.run(confirmed, run)
+            except PartlyRefused as refusal:
+                self._errors.append(refusal)
+                run.report(Progress("", Stage.DONE, refusal.what, partial=True))
+
+        return replace(turn, run=take_turn)
 
     def _find_next(self) -> MoveProposal | None:
         """Return the proposal of the first move that waits, unless the queue has stopped."""

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from textual.content import Content
@@ -18,9 +19,11 @@ from simulation.drops import BOARD
 from simulation.operations import Operation
 from simulation.processes import Operator, Process
 from support.recording_ui import RecordingBoard, RecordingUI, text
+from tui.actions.rescue import ABORT
 from tui.cli.exits import ExitCode
 from tui.dialogs.content import Answer, Confirmation
 from tui.screens.controller import Controller
+from tui.session.runner import RunningAction
 from widgets.base.selection import Selection
 
 if TYPE_CHECKING:
@@ -62,6 +65,8 @@ class BoardProcess(Process):
     ) -> None:
         super().__init__(operator, [BOARD], connect)
         self.steps, self._trial, self._screen = steps, trial, _Screen(self._read)
+        self._abort: RunningAction | None = None
+        """The abort that was confirmed, until its message has come."""
 
     def list_open_steps(self) -> list[Step]:
         return [step for step in self.steps if step.is_confirmed and step.code is None]
@@ -134,13 +139,32 @@ class BoardProcess(Process):
         if step.code is None and not self._is_under_way(step):
             self._trial.note_discarded(step)
 
+    def press_abort(self, vm: str) -> None:
+        """Press `a` on this VM, and confirm the dialog with Enter if that is possible."""
+        self._screen.run_in_background("abort", partial(self._confirm_abort, vm))
+
+    async def _confirm_abort(self, vm: str) -> None:
+        before, runner = len(self._screen.asked), self.controller.runner
+        self.controller.begin(ABORT.name, Selection(vm=vm))
+        if len(self._screen.asked) == before:
+            return  # The board has said why not.
+        _, make = self._screen.asked.pop()
+        try:
+            dialog = await make(0)
+        except VmferryError as error:
+            self._read(str(error), None)
+            return
+        if dialog.enter is not None:
+            dialog.enter.then()
+            self._abort = next((each for each in runner.under_way if each.is_rescue), None)
+
     async def _read_plan(self) -> Confirmation:
         """Return the plan that is answered. As in `ConfirmDialog`, Enter plans again if the CIB has
         changed, and a plan that differs needs another Enter."""
         _, make = self._screen.asked.pop()
         dialog = await make(0)
         await self._trial.show_plan()
-        while _choose_answer(dialog) and dialog.version != self._backend.cluster.version:
+        while _choose_answer(dialog) and dialog.needs_new_plan(self._backend.cluster.version):
             before, dialog = dialog, await make(0)
             self._trial.note_new_plan()
             if dialog == before:
@@ -154,10 +178,24 @@ class BoardProcess(Process):
         message = " ".join(message.split())
         self.output["stderr"] += f"{message}\n"
         ended = [step for step in self.list_open_steps() if not self._is_under_way(step)]
+        abort = self._abort
+        if code is not None and abort and abort not in self.controller.runner.under_way:
+            self._abort = None
+            if code == ExitCode.DONE:  # The abort has worked, so its move has not.
+                code, ended = ExitCode.FAILED, self._list_replaced_steps(abort.vms[0])
         if code is not None and ended:
             self._end(ended, message, code)
         else:
             self._trial.note_message(self, message, is_result=code is not None)
+
+    def _list_replaced_steps(self, vm: str) -> list[Step]:
+        """Return the drop of this VM if it has no message of its own, because the abort's replaces
+        it. A drop that shares its queue ends with that."""
+        steps = [step for step in self.list_open_steps() if step.subject == vm]
+        if any(map(self._is_under_way, steps)) and len(self.controller.queue.state.items) > 1:
+            queued = [item.vm for item in self.controller.queue.state.items]
+            return [step for step in steps if step.subject not in queued]
+        return steps
 
     def _is_under_way(self, step: Step) -> bool:
         actions = self.controller.runner.under_way

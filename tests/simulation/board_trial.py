@@ -12,7 +12,7 @@ from backends.model.replace import replace
 from backends.operations.planning.proposal import AnyProposal
 from simulation import checkers
 from simulation.board import BoardProcess, Step
-from simulation.disturbances import DISTURBANCES, Disturbance, Moment
+from simulation.disturbances import DISTURBANCES, Disturbance, Moment, in_a_copy
 from simulation.drops import BOARD, DROPS
 from simulation.excuses import Reason
 from simulation.exit_codes import check_exit_code
@@ -24,10 +24,15 @@ from simulation.witness import BLIND_S, STOPPED, copying, find_owners, find_tied
 from tui.cli.formats.proposal import proposal_document
 
 _STOP_KEY = Disturbance(lambda trial: trial.main.controller.queue.stop(), touches=VMFERRY)
+_ABORT_KEY = Disturbance(
+    lambda trial: trial.main.press_abort(copying(trial.state)[0].id),
+    fits=lambda trial, moment: not trial.main.ended.is_set() and in_a_copy(trial, moment),
+    touches="{copied}",
+)
 
 
 class BoardTrial(Trial):
-    disturbances = DISTURBANCES | {"queue-stopped": _STOP_KEY}
+    disturbances = DISTURBANCES | {"queue-stopped": _STOP_KEY, "move-aborted": _ABORT_KEY}
 
     def __init__(self, case: Case, home: Path) -> None:
         self._visit = DROPS[case.operation]

@@ -65,7 +65,7 @@ def _always(_trial: Trial, _moment: Moment) -> bool:
     return True
 
 
-def _in_a_copy(trial: Trial, moment: Moment) -> bool:
+def in_a_copy(trial: Trial, moment: Moment) -> bool:
     return moment is Moment.WAITING and bool(copying(trial.state))
 
 
@@ -96,7 +96,7 @@ def _fail(task: str) -> Disturbance:
         else:
             trial.world.fail_next_migration(guest.id, task)
 
-    return Disturbance(strike, Blame.IF_FOREIGN, _in_a_copy, "{copied}")
+    return Disturbance(strike, Blame.IF_FOREIGN, in_a_copy, "{copied}")
 
 
 def _stall(trial: Trial) -> None:
@@ -281,8 +281,8 @@ DISTURBANCES = {
     ),
     "copy-fails": _fail("migrate_to"),
     "arrival-fails": _fail("migrate_from"),
-    "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy, "{copied}"),
-    "copy-times-out": Disturbance(_time_out, Blame.IF_FOREIGN, _in_a_copy, "{copied}"),
+    "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, in_a_copy, "{copied}"),
+    "copy-times-out": Disturbance(_time_out, Blame.IF_FOREIGN, in_a_copy, "{copied}"),
     "guest-off": _guest_ends("{vm}"),
     "other-guest-off": _guest_ends("{other}"),
     "source-dies": _dies("source"),

@@ -50,6 +50,8 @@ def test_undisturbed_a_drop_is_only_refused_during_the_boards_evacuation(visit: 
         ("0 drop killed@4", None),
         ("0 drop operator-hesitates@1 hand-moves-it@1", ExitCode.DONE),
         ("1 drop-several queue-stopped@8", ExitCode.FAILED),
+        ("0 drop move-aborted@4", ExitCode.FAILED),
+        ("1 drop-several move-aborted@8", ExitCode.FAILED),
         ("1 drop-several ctrl-c@8", ExitCode.INTERRUPTED),
         ("1 drop-beside hand-moves-it@1", ExitCode.FAILED),
     ],

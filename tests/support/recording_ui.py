@@ -33,7 +33,7 @@ def text(dialog: Confirmation) -> str:
     """All that can be read before anything is typed, with the details."""
     answer = dialog.enter or dialog.typed
     lines = (*dialog.lines, *((*answer.lines, *answer.details) if answer else ()))
-    return "\n".join(line.text.plain for line in lines)
+    return "\n".join(line.text.plain for line in (dialog.status, *lines) if line is not None)
 
 
 class RecordingBoard:

@@ -11,6 +11,7 @@ from tui.dialogs.content import (
     Confirmation,
     plain,
 )
+from tui.dialogs.waiting import with_wait
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -49,6 +50,6 @@ class BalanceAction:
                 if proposal.fix:
                     lines.append(f"Fix: {proposal.fix}.")
                 return Confirmation(tuple(map(plain, lines)))
-            return editor.dialog(proposal, self._queue.enqueue)
+            return with_wait(editor.dialog(proposal, self._queue.enqueue), self._queue)
 
         self._runner.propose("Balance the nodes", make)

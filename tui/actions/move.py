@@ -18,11 +18,12 @@ from backends.model.errors import VmferryError
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.checks.measurements import estimate_migrations
+from backends.operations.checks.measurements import estimate_migrations, sample_guests
 from backends.operations.checks.on_fail_block import protections
 from backends.operations.states import require_vm
 from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_move
 from tui.action import ActionSpec, Scope
+from tui.actions.early_plan import EarlyPlan
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import (
     Choices,
@@ -30,6 +31,7 @@ from tui.dialogs.content import (
     Switch,
     refused,
 )
+from tui.dialogs.waiting import with_wait
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
@@ -48,7 +50,7 @@ PICK_UP = ActionSpec(
 """The board binds its key, because only the board has nodes to drop a VM on."""
 _GROUP = "preview"
 _REST_S = 0.4
-"""A card that only passes over a node is not measured for it."""
+"""A card that only passes over a node gets no plan and no forecast for it."""
 
 
 class DragBoard(Protocol):
@@ -91,8 +93,7 @@ class MoveAction:
         self._judged_state: object = None
         """The state that the verdicts were made for; `None` while they are being asked for."""
         self._target: str | None = None
-        self._measuring = asyncio.Lock()
-        """QEMU measures a guest's dirty rate once at a time."""
+        self._early_plan = EarlyPlan(runner.ui)
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True
@@ -112,6 +113,7 @@ class MoveAction:
         old."""
         self._dragged, self._verdicts = vms, {}
         self._shown = {}
+        self._early_plan.discard()
         self.show_verdicts()
         self._request_verdicts()
         self._doctor.examine_when_old()
@@ -141,26 +143,32 @@ class MoveAction:
         verdict = self._verdicts.get(node or "")
         if self._queue.objection_to_move(self._dragged):
             return
-        if verdict is not None and verdict.kind.is_live and not verdict.reboots:
+        if verdict is not None and _migrates_live(verdict):
             self._runner.ui.run_in_background("estimate", partial(self._estimate, verdict))
 
     async def _estimate(self, verdict: Verdict) -> None:
-        """Show how long the migrations to a node would take, once the card rests on it. This is
-        never cancelled: the plan waits for its sample, and uses it."""
+        """Once the card rests on a node, begin its plan, and show how long the migrations would
+        take. This is never cancelled: the plan waits for its sample, and uses it."""
         await asyncio.sleep(_REST_S)
-        runner, node = self._runner, verdict.node
-        async with self._measuring:
-            if self._verdicts.get(self._target or "") != verdict:
-                return  # The card has moved on meanwhile.
-            dragged = self._dragged
-            vms = filter(None, map(runner.backend.cluster.vm, dragged))
-            trips = [(vm, node) for vm in vms if vm.node not in (None, node)]
-            with suppress(VmferryError):  # the slot has no forecast then, and the plan says why
-                found = await estimate_migrations(
-                    runner.backend, runner.journal, trips, runner.policy
-                )
-                if dragged == self._dragged:
-                    self._board.show_estimates(node, found)
+        runner, node, dragged = self._runner, verdict.node, self._dragged
+        if self._verdicts.get(self._target or "") != verdict:
+            return  # The card has moved on meanwhile.
+        cluster = runner.backend.cluster
+        context = replace(runner.context, pending=self._queue.pending)
+        self._early_plan.begin(context, _list_arriving(cluster, dragged, node), node)
+        vms = filter(None, map(cluster.vm, dragged))
+        trips = [(vm, node) for vm in vms if vm.node not in (None, node)]
+        with suppress(VmferryError):  # the slot has no forecast then, and the plan says why
+            found = await estimate_migrations(runner.backend, runner.journal, trips, runner.policy)
+            if dragged == self._dragged:
+                self._board.show_estimates(node, found)
+
+    async def _sample(self, names: tuple[str, ...]) -> None:
+        """Measure the dragged guests, which takes a second, while their target is being chosen."""
+        backend = self._runner.backend
+        vms = [vm for vm in map(backend.cluster.vm, names) if vm is not None and vm.node]
+        with suppress(VmferryError):  # The plan tries again.
+            await sample_guests(backend, vms)
 
     async def _preview(self, vms: tuple[str, ...]) -> None:
         """Ask for the verdict on each node, the visible ones first, and show them as they come."""
@@ -169,12 +177,16 @@ class MoveAction:
         visible = [name for name in self._board.visible_nodes() if name in all_nodes]
         nodes = list(dict.fromkeys([*visible, *all_nodes]))
         verdicts: dict[str, Verdict] = {}
+        needs_sample = not self._queue.objection_to_move(vms)
         try:
             async with aclosing(_preview_drops(self._runner.backend, vms, nodes)) as coming:
                 async for some in coming:
                     verdicts |= some
                     self._verdicts = dict(verdicts)
                     self.show_verdicts()
+                    if needs_sample and any(map(_migrates_live, some.values())):
+                        needs_sample = False
+                        self._runner.ui.run_in_background("estimate", partial(self._sample, vms))
                     if self._target in some:
                         self.aimed(self._target)
                     self._health_monitor.take_verdicts(vms, self._verdicts)
@@ -220,20 +232,42 @@ class MoveAction:
                 options = replace(options, may_return="keep" not in choices)
             else:
                 options = replace(options, keep="keep" in choices)
-            async with self._measuring:
-                context = replace(editor.context, pending=self._queue.pending)
+            context = replace(editor.context, pending=self._queue.pending)
+            places = _list_places(context.backend.cluster, vms)
+            proposal = None
+            if options == MoveOptions():
+                proposal = await self._early_plan.take(context, vms, node)
+            if proposal is None:
                 proposal = await propose_move(context, vms, node, options)
             if proposal.plan.returning and not would_return:
                 would_return = True
                 choices.tick("keep")
-            return editor.dialog(proposal, move, _list_switches(proposal, choices))
+            dialog = editor.dialog(proposal, move, _list_switches(proposal, choices))
+            if dialog.typed is None:  # Consent to harm is only given for the present CIB.
+                dialog = replace(dialog, is_planned_again=partial(self._would_queue, places))
+            return with_wait(dialog, self._queue)
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
+
+    def _would_queue(self, places: Mapping[str, str | None]) -> bool:
+        """Return whether these VMs are still on these nodes, and their moves would wait in the
+        queue. That changes the CIB all the time, and plans each move again in its turn."""
+        return self._queue.is_busy and places == _list_places(self._runner.backend.cluster, places)
 
     def _enqueue(self, dropped: Iterable[str], proposal: MoveProposal) -> None:
         """Queue the confirmed moves, and unmark the dropped VMs that were not left out."""
         self._board.unmark(vm for vm in dropped if vm not in proposal.context.edits.left_out)
         self._queue.enqueue(proposal)
+
+
+def _migrates_live(verdict: Verdict) -> bool:
+    """Return whether this move is a live migration that stops no guest."""
+    return verdict.kind.is_live and not verdict.reboots
+
+
+def _list_places(cluster: Cluster, vms: Iterable[str]) -> dict[str, str | None]:
+    """Return the node of each of these VMs."""
+    return {vm.id: vm.node for vm in map(cluster.vm, vms) if vm is not None}
 
 
 def _list_arriving(cluster: Cluster, vms: tuple[str, ...], node: str) -> tuple[str, ...]:

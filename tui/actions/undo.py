@@ -23,6 +23,7 @@ from tui.dialogs.content import (
     point,
 )
 from tui.dialogs.proposal import proposal_dialog
+from tui.dialogs.waiting import with_wait
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.marks import Tone
@@ -83,8 +84,9 @@ class UndoAction:
             proposal = await propose_undo(self._runner.context, past)
         except Refused as error:
             return Confirmation((plain(error.what),))
-        start = partial(self._runner.start, then=tell_the_rest)
-        return proposal_dialog(proposal, self._queue.enqueue if past.moves else start)
+        if past.moves:
+            return with_wait(proposal_dialog(proposal, self._queue.enqueue), self._queue)
+        return proposal_dialog(proposal, partial(self._runner.start, then=tell_the_rest))
 
 
 def _listed(cluster: Cluster, past: Sequence[PastAction], chosen: int) -> Iterator[Line]:

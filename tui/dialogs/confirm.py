@@ -235,6 +235,8 @@ class ConfirmDialog(Modal[Then]):
             return
         self.set_class(event.proposal.bad, "-bad")
         lines = list(event.proposal.lines)
+        if event.proposal.status is not None:
+            lines.insert(0, event.proposal.status)
         if pending is not None:
             lines[:0] = _what_changed(before, event.proposal)
         has_answer = event.proposal.enter is not None or event.proposal.typed is not None
@@ -524,7 +526,7 @@ class ConfirmDialog(Modal[Then]):
         if answer is None:
             self.query_one("#hint").add_class("-wanted")
             return
-        if proposal.version is None or proposal.version == self._version():
+        if not proposal.needs_new_plan(self._version()):
             self.dismiss(answer.then)
         else:
             self._pending = answer

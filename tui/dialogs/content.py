@@ -49,7 +49,7 @@ class Renewed(Static):
 
 
 _MEANINGS = {
-    VerdictKind.LIVE: (Tone.OK, "Nothing else moves."),
+    VerdictKind.LIVE: (Tone.OK, "No side effects."),
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
     VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but the VM will not stay there:"),
     VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
@@ -168,6 +168,16 @@ class Confirmation:
     """The cluster's CIB version when it was made; `None` if it does not depend on that."""
     replacement: Callable[[], Confirmation | None] | None = field(default=None, compare=False)
     """Returns what to show instead once this one no longer applies, and `None` until then."""
+    status: Line | None = field(default=None, compare=False)
+    """Stands above the lines. It tells of other work, so a change does not make another plan."""
+    is_planned_again: Callable[[], bool] = field(default=lambda: False, compare=False)
+    """Tells whether its work would wait in a queue, which plans it again in its turn."""
+
+    def needs_new_plan(self, version: CibVersion | None) -> bool:
+        """Return whether it has to be made again before it is confirmed at this CIB version."""
+        if self.version is None or self.version == version:
+            return False
+        return not self.is_planned_again()
 
 
 Make = Callable[[int], Awaitable[Confirmation]]

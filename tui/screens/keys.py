@@ -44,7 +44,7 @@ KEYS: tuple[Binding, ...] = (
     Binding("tab", "page(1)", "Next page", id="page.next", tooltip="The next page of this tab"),
     Binding("shift+tab", "page(-1)", "Previous page", id="page.before", show=False,
             tooltip="The previous page of this tab"),
-    Binding("t", "view('queue')", "Queue", id="queue", show=False,
+    Binding("t", "visit('queue')", "Queue", id="queue", show=False,
             tooltip="The queue of moves: reorder it, or take moves out"),
     Binding("z", "stop_queue", "Stop queue", id="queue.stop", show=False,
             tooltip="Cancel the rest of the queue; stop a rolling reboot, or the cluster's start"),
@@ -118,6 +118,8 @@ def _find_view_keys(view: AnyView) -> Iterator[Binding]:
     """Yield the bindings of a view and its widget that the last line may show."""
     for owner in (view.widget, view):
         for binding in own_bindings(type(owner)):
+            if not view.suggests(binding.action):
+                continue
             if binding.show or (binding.action == "mark_all" and view.filters):
                 yield binding
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from functools import partial
 
-from backends.analysis.moves.pending import list_pending
+from backends.analysis.moves.pending import describe_wait, list_pending
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused
 from backends.model.keys import own_key
@@ -38,6 +38,16 @@ class QueueService:
     def pending(self) -> dict[str, str]:
         """The targets of the VMs that will have moved before a new move begins."""
         return list_pending(self._runner.backend.cluster, self.state)
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a new move would wait behind others in the running queue."""
+        return self._takes_more and self.state is not None and not self.state.finished
+
+    def describe_wait(self) -> str | None:
+        """Say what a new move has to wait for; `None` if it would start at once."""
+        is_paused = self._takes_more and self.state is not None and self.state.paused
+        return describe_wait(self.pending, is_paused=is_paused)
 
     def has(self, vm: str, *states: ItemState) -> bool:
         """Whether the move of this VM is in one of these states."""
@@ -95,6 +105,8 @@ class QueueService:
             return False
         if self._host not in self._runner.under_way:
             return False
+        if len(self._backlog.queue.state.items) > 1:
+            return True  # An abort ends only one of them, and `stop` has to reach the others.
         # If its only move is being aborted, that would stop the following ones.
         return not self._runner.is_superseded(self._host)
 
@@ -110,7 +122,9 @@ class QueueService:
             self._runner.refuse(proposal, error)
             return
         vms = tuple(move.vm for move in moves_of(proposal))
-        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move went wrong"
+        failed = f"{vms[0]}: the move went wrong"
+        if len(vms) > 1:
+            failed = "A move in the queue went wrong"
         action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
         self._runner.track_moves(host or action, proposal)
         if host is not None:

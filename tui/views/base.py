@@ -87,6 +87,10 @@ class View(Widget, Generic[W]):
         """Return the VMs whose IP addresses the view shows."""
         return []
 
+    def suggests(self, action: str) -> bool:
+        """Return whether the last line may show the key of this action of the view."""
+        return True
+
     def count(self) -> Count | None:
         """Return the count to show beside the view's title."""
         return None

@@ -16,6 +16,7 @@ from widgets.base.selection import Selection
 from widgets.tables.queue import MARKS, QueueTable
 
 NO_QUEUE = "there is no queue to change"
+NO_LIMIT = "the limit applies only to waiting VMs that were dropped together"
 
 
 class QueueView(View[QueueTable]):
@@ -34,11 +35,23 @@ class QueueView(View[QueueTable]):
                 tooltip="Let one fewer VM leave or enter a node at the same time"),
     ]  # fmt: skip
 
+    _has_limit = False
+    """Whether the queue that was drawn last has moves that may run in parallel."""
+
     def make_widget(self) -> QueueTable:
         return QueueTable()
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show_queue(self.services.queue.state)
+        state = self.services.queue.state
+        self.widget.show_queue(state)
+        has_limit = state is not None and state.has_parallel_moves
+        if has_limit != self._has_limit:
+            self._has_limit = has_limit
+            self.refresh_bindings()
+
+    def suggests(self, action: str) -> bool:
+        """Show the keys for the limit only while it has an effect."""
+        return self._has_limit or not action.startswith("at_once")
 
     def highlighted(self) -> Selection:
         return Selection(vm=self.widget.selected_key)
@@ -74,5 +87,7 @@ class QueueView(View[QueueTable]):
         state = self.services.queue.state
         if state is None or state.finished:
             self.services.runner.warn(NO_QUEUE)
+        elif not state.has_parallel_moves:
+            self.services.runner.warn(NO_LIMIT)
         else:
             self.services.queue.set_limit(max(1, state.limit + more))

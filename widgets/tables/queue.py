@@ -50,8 +50,10 @@ def summary(state: QueueState | None) -> Content:
     done, running = len(state.having(ItemState.DONE)), len(state.having(ItemState.RUNNING))
     waiting = len(state.having(ItemState.QUEUED))
     counts = f"{done} of {len(state.items)} done, {running} running, {waiting} waiting"
-    if waiting:
+    if state.has_parallel_moves:
         counts += f", up to {state.limit} at once"
+    elif waiting:
+        counts += ", one at a time"
     if state.stopped is not None:
         why = state.stopped.removeprefix("stopped ")
         how = styled(f"■ stopped {why}" if why != state.stopped else f"■ stopped: {why}", Tone.BAD)

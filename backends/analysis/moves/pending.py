@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
+from backends.model.text import some_of
 
 
 def list_pending(cluster: Cluster, queue: QueueState | None) -> dict[str, str]:
@@ -17,6 +18,15 @@ def list_pending(cluster: Cluster, queue: QueueState | None) -> dict[str, str]:
         targets.update(item.move.companions)
         targets[item.vm] = item.move.node
     return targets
+
+
+def describe_wait(pending: Collection[str], *, is_paused: bool) -> str | None:
+    """Say what a new move has to wait for; `None` if it would start at once."""
+    if not pending:
+        return "Starts when the queue is resumed." if is_paused else None
+    moves = "1 move" if len(pending) == 1 else f"{len(pending)} moves"
+    text = f"Starts after {moves} ({some_of([*pending])})."
+    return f"{text} The queue is paused." if is_paused else text
 
 
 def expect_memory(cluster: Cluster, pending: Mapping[str, str]) -> Cluster:

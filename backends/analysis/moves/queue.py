@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
-from itertools import pairwise
+from itertools import groupby, pairwise
 from statistics import fmean
 
 from msgspec import Struct
@@ -131,6 +131,14 @@ class QueueState(Struct, frozen=True):
         """Whether no move is running or waiting."""
         return not self.having(ItemState.QUEUED, ItemState.RUNNING)
 
+    @property
+    def has_parallel_moves(self) -> bool:
+        """Whether a waiting move may run beside another one, so that `limit` matters."""
+        for drop in _split_into_drops(self.having(ItemState.RUNNING, ItemState.QUEUED)):
+            if len(drop) > 1 and any(item.state is ItemState.QUEUED for item in drop):
+                return True
+        return False
+
     def item(self, vm: str) -> QueueItem:
         return next(item for item in self.items if item.vm == vm)
 
@@ -189,25 +197,36 @@ def eta_s(items: Sequence[QueueItem], limit: int = 1) -> float | None:
 
     `None` if no rate was measured, or if the memory size of a VM is unknown.
     """
-    waiting = {item.vm: item for item in items if item.state is ItemState.QUEUED}
+    waiting = [item for item in items if item.state is ItemState.QUEUED]
     running = [item for item in items if item.state is ItemState.RUNNING]
     if not waiting and not running:
         return 0.0
     pace = _pace(items)
     left = [_left_bytes(item) for item in running]
-    sizes = {vm: item.memory_bytes for vm, item in waiting.items()}
-    if pace is None or None in left or None in sizes.values():
+    if pace is None or None in left or any(item.memory_bytes is None for item in waiting):
         return None
-    trips = {vm: item.trip for vm, item in waiting.items()}
-    if any(item.is_sent for item in waiting.values()):
+
+    # Copies of one write run in parallel, and the rates were measured that way.
+    bytes_per_write: list[float] = []
+    drops = _split_into_drops(waiting)
+    running_bytes = [size or 0 for size in left]
+    if drops and any(item.is_sent for item in drops[0]):
         # Each of them takes the next free slot.
-        all_bytes = [size or 0 for size in (*left, *sizes.values())]
-        lane_bytes = max(*all_bytes, sum(all_bytes) / max(len(running), limit))
-        return float(round(lane_bytes / pace.bytes_per_s + pace.overhead_s))
-    # Copies of one batch run in parallel, and the rates were measured that way.
-    longest = [max(sizes[vm] or 0 for vm in batch) for batch in batches(trips, (), limit)]
-    copying_s = (sum(longest) + max((size or 0 for size in left), default=0)) / pace.bytes_per_s
-    return float(round(copying_s + pace.overhead_s * (len(longest) + bool(running))))
+        all_bytes = running_bytes + [item.memory_bytes or 0 for item in drops.pop(0)]
+        bytes_per_write.append(max(*all_bytes, sum(all_bytes) / max(len(running), limit)))
+    elif running:
+        bytes_per_write.append(max(running_bytes))
+    for drop in drops:
+        sizes = {item.vm: item.memory_bytes or 0 for item in drop}
+        for batch in batches({item.vm: item.trip for item in drop}, (), limit):
+            bytes_per_write.append(max(sizes[vm] for vm in batch))
+    copying_s = sum(bytes_per_write) / pace.bytes_per_s
+    return float(round(copying_s + pace.overhead_s * len(bytes_per_write)))
+
+
+def _split_into_drops(items: Iterable[QueueItem]) -> list[list[QueueItem]]:
+    """Group the neighbours that were added together. One group runs after the other."""
+    return [[*drop] for _, drop in groupby(items, lambda item: item.queued_at)]
 
 
 class _Pace(Struct, frozen=True):

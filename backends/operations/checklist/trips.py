@@ -24,6 +24,8 @@ class Trip(Item, frozen=True):
     was_live: bool = False
     """Whether it has arrived without a restart."""
     result: MigrationResult | None = None
+    wanted: str | None = None
+    """The node that was confirmed for it; `None` if any other node will do."""
 
 
 def plan_trip(vm: VM, target: str | None, *, may_stop: bool) -> Trip:
@@ -47,6 +49,8 @@ def arrive(trip: Trip, vm: VM, node: str, result: MigrationResult | None) -> Tri
         return _with_status(trip, Status.FAILED, f"was restarted, and is on {node}")
     if node == trip.source:
         return _with_status(trip, Status.UNDONE, f"is back on {node}")
+    if trip.wanted not in (None, node) and trip.status is not Status.DONE:
+        return _with_status(trip, Status.UNDONE, f"is on {node}, not on {trip.wanted}")
     trip = replace(trip, target=node, result=result or trip.result, was_live=not was_restarted)
     if was_restarted:
         return _with_status(trip, Status.DONE, "restarted, as confirmed")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import shlex
 import time
@@ -70,6 +71,8 @@ _Key = tuple[str, ...]
 _answers: WeakKeyDictionary[Backend, dict[_Key, tuple[float, str]]] = WeakKeyDictionary()
 """About each guest and each link, with their times. A plan that is made again, as a dialog does for
 each of its choices, thus neither waits nor differs."""
+_locks: WeakKeyDictionary[Backend, asyncio.Lock] = WeakKeyDictionary()
+"""QEMU makes one measurement of a guest at a time. Whoever comes second uses the first answer."""
 
 
 async def estimate_migrations(
@@ -115,6 +118,13 @@ async def _refresh_answers(
     Each source gets one command. It takes a second to sample the dirty rates; a read-only backend
     does without them.
     """
+    async with _locks.setdefault(backend, asyncio.Lock()):
+        return await _measure_missing(backend, trips, references)
+
+
+async def _measure_missing(
+    backend: Backend, trips: Sequence[Trip], references: Mapping[str, Sequence[VM]]
+) -> Mapping[_Key, tuple[float, str]]:
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.checks.resource.timeouts import link_probe
 
@@ -256,14 +266,22 @@ def _parse_numbers(text: str) -> Mapping[str, int]:
 async def record_result(
     backend: Backend, journal: Journal, vm: VM, source: str, target: str
 ) -> MigrationResult | None:
-    """Read what the migration that has just ended took, and keep it for the next forecast. `None`
-    if libvirt does not say. Only the target still knows the domain."""
+    """Read what the migration that has just ended took, and keep it for the next forecast."""
+    result = await read_result(backend, vm, source, target)
+    if result is not None:
+        journal.results.add(backend.cluster, result)
+    return result
+
+
+async def read_result(backend: Backend, vm: VM, source: str, target: str) -> MigrationResult | None:
+    """Read what the migration that has just ended took. `None` if libvirt does not say. Only the
+    target still knows the domain."""
     stats = await _read_completed_job(backend, vm, target)
     # The gross times include the difference between the clocks of both nodes.
     elapsed_ms = stats.get("time_elapsed_net", stats.get("time_elapsed"))
     if elapsed_ms is None or "data_processed" not in stats:
         return None
-    result = MigrationResult(
+    return MigrationResult(
         vm.id,
         source,
         target,
@@ -276,8 +294,6 @@ async def record_result(
         route=_find_route(vm),
         ended_at=backend.cluster.taken_at,
     )
-    journal.results.add(backend.cluster, result)
-    return result
 
 
 async def _read_completed_job(backend: Backend, vm: VM, node: str) -> Mapping[str, int]:

@@ -8,11 +8,17 @@ from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB
 from backends.model.commands import constraint_commands
+from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.proposal import propose_move
+from backends.operations.workflows.move.start import send_moves
+from backends.operations.workflows.rescue import abort_or_recover
 from support.operations.scene import place
 from support.recording_ui import Table, text
 from support.waiting import until
+from tui.actions.rescue import RescueAction
+from widgets.base.selection import Selection
 
 
 @pytest.fixture
@@ -83,6 +89,116 @@ async def test_a_vm_that_a_colleague_takes_away_is_an_error_and_the_next_drop_go
     await finish(table)
     assert "web1 was not moved: it is no longer on alpha, but on charlie" in table.ui.alarms[-1]
     assert place(backend, "dns1") == "bravo" and not table.ui.said
+
+
+async def test_one_refused_vm_of_a_marked_pair_does_not_cancel_a_later_drop(table, backend):
+    await drop(table, "web1 dns1", "bravo")
+    table.queue.toggle_pause()
+    await drop(table, "build-7", "bravo")
+    await colleague_moves(backend, "dns1", "charlie")
+    table.queue.resume()
+    await finish(table)
+    assert place(backend, "web1") == place(backend, "build-7") == "bravo"
+    [alarm] = table.ui.alarms
+    assert "dns1 was not moved" in alarm and "2 of 3 VMs moved live" in alarm
+    assert "stopped" not in alarm and not table.ui.said
+
+
+async def test_a_drop_that_is_refused_for_its_storage_does_not_cancel_a_later_one(
+    table, backend, monkeypatch
+):
+    async def refuse_web1(run, plans, *more, **options):
+        if "web1" in plans[0].vms:
+            raise Refused("its replica on bravo is outdated")
+        await send_moves(run, plans, *more, **options)
+
+    monkeypatch.setattr("backends.operations.workflows.move.queue.send_moves", refuse_web1)
+    await drop(table, "web1", "bravo")
+    table.queue.toggle_pause()
+    await drop(table, "dns1", "bravo")
+    table.queue.resume()
+    await finish(table)
+    assert (place(backend, "web1"), place(backend, "dns1")) == ("alpha", "bravo")
+    assert "outdated" in table.ui.alarms[-1]
+
+
+async def test_z_stops_every_waiting_move_after_an_abort(table, backend):
+    backend.world.guest("web1").migration_speed_bytes_per_s = size(backend, "web1") / 100
+    await drop(table, "web1", "bravo")
+    await drop(table, "dns1", "bravo")
+    await until(lambda: any(each.percent for each in backend.cluster.migrations), "a copy")
+    table.queue.toggle_pause()
+    RescueAction(table.runner, table.queue, abort_or_recover).begin(Selection(vm="web1"))
+    (await table.proposal()).enter.then()
+    await until(lambda: table.queue.has("web1", ItemState.SKIPPED), "the abort")
+    await drop(table, "vpn", "bravo")
+    assert table.queue.has("dns1", ItemState.QUEUED)
+    table.queue.stop()
+    await finish(table)
+    assert {place(backend, vm) for vm in ("web1", "dns1", "vpn")} == {"alpha"}
+
+
+async def test_a_plan_says_what_it_waits_for(table):
+    assert "Starts" not in await drop(table, "web1", "bravo")
+    assert "Starts after 1 move (web1)." in await drop(table, "dns1", "bravo")
+    table.queue.toggle_pause()
+    assert "Starts after 2 moves (web1 and dns1). The queue is paused." in await drop(
+        table, "vpn", "bravo"
+    )
+
+
+async def test_behind_a_queue_enter_leaves_the_new_plan_to_the_moves_turn(table, backend):
+    await drop(table, "web1", "bravo")
+    table.queue.toggle_pause()
+    table.moving.dropped(("dns1",), "bravo")
+    dialog = await table.proposal()
+    edit = "crm_resource --resource dns1 --meta -p allow-migrate -v false"
+    backend.world.execute(tuple(edit.split()))
+    await backend.refresh()
+    assert dialog.version != backend.cluster.version
+    assert not dialog.needs_new_plan(backend.cluster.version)
+    dialog.enter.then()
+    table.queue.resume()
+    await finish(table)
+    assert place(backend, "dns1") == "alpha" and "is now REBOOT" in table.ui.alarms[-1]
+    assert dialog.needs_new_plan(backend.cluster.version), "no queue would plan it again"
+
+
+async def test_behind_a_queue_enter_plans_again_if_the_vm_has_moved(table, backend):
+    await drop(table, "web1", "bravo")
+    table.queue.toggle_pause()
+    table.moving.dropped(("dns1",), "bravo")
+    dialog = await table.proposal()
+    await colleague_moves(backend, "dns1", "charlie")
+    await until(lambda: backend.cluster.vm("dns1").node == "charlie", "its arrival")
+    assert dialog.needs_new_plan(backend.cluster.version)
+
+
+@pytest.mark.parametrize("has_changed", [False, True])
+async def test_a_drop_uses_the_plan_of_the_resting_card_unless_the_cib_has_changed(
+    table, backend, monkeypatch, has_changed
+):
+    made = []
+
+    async def note_plan(*arguments):
+        made.append(await propose_move(*arguments))
+        return made[-1]
+
+    monkeypatch.setattr("tui.actions.early_plan.propose_move", note_plan)
+    await pick_up(table, "web1")
+    table.moving.aimed("bravo")
+    await until(lambda: made, "the early plan")
+    if has_changed:
+        edit = "crm_resource --resource web1 --meta -p allow-migrate -v false"
+        backend.world.execute(tuple(edit.split()))
+        await backend.refresh()
+    table.moving.dropped(("web1",), "bravo")
+    dialog = await table.proposal()
+    if has_changed:
+        assert dialog.enter is None and "REBOOT" in text(dialog)
+    else:
+        assert dialog.enter.then.args[-1] is made[0]
+        assert (await table.proposal()).enter.then.args[-1] is not made[0], "only once"
 
 
 async def test_a_drop_can_be_put_between_the_moves_of_an_earlier_one(table, backend):

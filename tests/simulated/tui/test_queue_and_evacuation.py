@@ -144,7 +144,7 @@ async def test_a_failure_stops_the_queue_and_says_so(
         switch_off_protection(operator)  # so they move one by one
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
-        await operator.until_sees("The queue stopped")
+        await operator.until_sees("A move in the queue went wrong")
         await operator.press("escape", "t")
         await operator.until_sees("✖ failed")
         assert operator.sees("⊘ left out")
@@ -200,6 +200,9 @@ async def test_a_queue_that_is_stopped_begins_no_more(
         assert vm_of(operator, "web1").node == "alpha"
         await operator.press("Z")
         await operator.until_sees("there is no queue to change")
+        assert not operator.sees("More at once")
+        await operator.press("escape")
+        assert operator.main.switcher.current == "board"
 
 
 async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(

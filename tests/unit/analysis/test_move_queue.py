@@ -87,6 +87,18 @@ def test_what_a_move_takes_besides_its_copy_counts_for_each_that_waits() -> None
     ]
     assert eta_s([done, *waits]) == 12 + 12 + 18
     assert eta_s([done, *waits], limit=3) == 18, "they go side by side"
+    drops = [replace(item, queued_at=number) for number, item in enumerate(waits)]
+    assert eta_s([done, *drops], limit=3) == 12 + 12 + 18, "one drop runs after the other"
+    sent = [replace(item, is_sent=True) for item in waits[:2]]
+    assert eta_s([done, *sent, drops[2]], limit=3) == 12 + 18
+
+
+def test_the_limit_matters_only_for_moves_that_were_added_together() -> None:
+    running = QueueItem(Move("a", "bravo"), "alpha", ItemState.RUNNING, queued_at=1)
+    waits = QueueItem(Move("b", "bravo"), "alpha", queued_at=1)
+    assert QueueState((running, waits)).has_parallel_moves
+    assert not QueueState((running, replace(waits, queued_at=2))).has_parallel_moves
+    assert not QueueState((running, replace(waits, state=ItemState.RUNNING))).has_parallel_moves
 
 
 nodes = st.sampled_from(["alpha", "bravo", "charlie"])

@@ -47,6 +47,10 @@ from backends.operations.workflows.move.waves import Advice, Wave, has_room, pla
 QUIET = "waits until no other migration is running"
 
 
+class PartlyRefused(WorkflowFailed):
+    """Some VMs have arrived, and the move of another was refused. No migration has failed."""
+
+
 class MoveQueue(QueueControl):
     """Carries out moves, and plans each again right before it is sent.
 
@@ -80,6 +84,8 @@ class MoveQueue(QueueControl):
         """Why each postponed move waits."""
         self._patience = Patience()
         self._refusals: list[Refused] = []
+        self._consented: Collection[Move] = ()
+        """The moves that the present run may carry out."""
         self._as_sent = self._state
         """The queue at the time of the last write."""
 
@@ -96,7 +102,7 @@ class MoveQueue(QueueControl):
         """
         if moves is None:
             moves = {item.move for item in self._state.items}
-        self._report, self._refusals = run.report, []
+        self._report, self._refusals, self._consented = run.report, [], moves
         try:
             await self._run_waves(replace(run, report=self._on_progress), moves)
         except VmferryError as error:
@@ -127,7 +133,7 @@ class MoveQueue(QueueControl):
         """Return the refusal as a failure if one of these moves is done, because `Refused` says
         that nothing has changed."""
         if any(item.move in moves for item in self._state.having(ItemState.DONE)):
-            return WorkflowFailed(refusal.what, fix=refusal.fix)
+            return PartlyRefused(refusal.what, fix=refusal.fix)
         return refusal
 
     async def _run_waves(self, run: Run, moves: Collection[Move]) -> None:
@@ -194,14 +200,14 @@ class MoveQueue(QueueControl):
 
     def _set_aside(self, wave: Sequence[QueueItem], refusal: Refused) -> None:
         """Put the moves of a refused CIB write back into the queue. Postpone or skip the move that
-        caused the refusal, or stop the queue if no single move did."""
+        caused the refusal, or all that were confirmed with it if no single move did."""
         self._requeue_unsent()
         waiting = [item.vm for item in wave if self._is_pending(item.vm)]
         if not waiting:
             return
         if not isinstance(refusal, MoveRefused):  # The next move would fare no better.
             self._refuse(waiting[0], refusal)
-            self.halt(f"the move of {waiting[0]} was refused")
+            self._skip_consented(f"the move of {waiting[0]} was refused")
             return
         # A move that takes other VMs along is sent alone.
         vm = refusal.vm if refusal.vm in waiting else waiting[0]
@@ -216,6 +222,15 @@ class MoveQueue(QueueControl):
                 self._refuse(each, refusal)
         if self._state.stopped is not None:
             self.halt(self._state.stopped)
+
+    def _skip_consented(self, why: str) -> None:
+        """Skip the waiting moves of the present run, and stop the queue unless it has others. Those
+        get their own checks in their turn."""
+        waiting = self._state.having(ItemState.QUEUED)
+        if all(item.move in self._consented for item in waiting):
+            self.halt(why)
+        else:
+            self.skip_waiting(self._consented, why)
 
     def _postpone(self, item: QueueItem, busy: GuestBusy) -> None:
         """Queue this move again, behind the others."""

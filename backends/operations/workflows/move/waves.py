@@ -182,13 +182,10 @@ def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -
         plan = replace(plan, verdict=verdict)
     if not item.move.allows(plan.verdict):
         reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
+        move = f"moving {all_of(plan.vms)} to {item.move.node}"
         raise MoveRefused(
             item.vm,
-            (
-                f"moving {all_of(plan.vms)} to {item.move.node} is now "
-                f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
-                "confirmed"
-            ),
+            f"{move} is now {plan.verdict.kind.value}{reason}",
             fix="check the new plan",
         )
     return plan
