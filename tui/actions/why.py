@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement
-from backends.analysis.health.advice import list_causes, omit_told_remainders
-from backends.analysis.health.problems import Health, Problem, Step
+from backends.analysis.health.advice import lead_with_mobility, list_causes, omit_told_remainders
+from backends.analysis.health.problems import Assessment, Health, Problem, Step
 from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
@@ -23,6 +23,7 @@ from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, Placement
 from backends.model.replace import replace
 from backends.operations.supervising.rescue.own_abort import with_own_abort
 from tui.action import ActionSpec, Scope
+from tui.actions.checklist import CHECKLIST
 from tui.dialogs.notice import Shown
 from tui.session.events import SessionEvents
 from tui.session.health import HealthMonitor
@@ -125,13 +126,14 @@ class ExplainAction:
         from tui.actions.why_text import cause_lines, explanation_text
 
         cluster = self._runner.backend.cluster
-        health = self._health_monitor.assessment.health
+        assessment = self._health_monitor.assessment
+        health = assessment.health
         subject, scored, past = question.subject, question.now, question.past
         self._ask_if_outdated(question, cluster)
 
         now = _choose_placement(cluster, health, subject, scored)
         at = moment_of(cluster, self._clock())
-        causes, other_steps = _list_causes_and_steps(cluster, health, subject)
+        causes, other_steps = _list_causes_and_steps(cluster, assessment, subject)
         problem_lines: list[Content] = []
         steps = list(other_steps)
         for cause in causes:
@@ -223,12 +225,15 @@ def _choose_placement(
 
 
 def _list_causes_and_steps(
-    cluster: Cluster, health: Health, subject: str
+    cluster: Cluster, assessment: Assessment, subject: str
 ) -> tuple[list[Problem], list[Step]]:
     """Return the problems of the subject, and the helpful steps that belong to none of them."""
     from tui.actions.why_text import keys_that_help, merge_steps
 
+    health, vm = assessment.health, cluster.vm(subject)
     causes = list_causes(health, subject)
+    if vm is not None:
+        causes = lead_with_mobility(causes, vm.id, assessment.mobility_of(vm))
     if cluster.history_position is not None:  # The past cannot be changed.
         causes = [replace(cause, steps=()) for cause in causes]
     steps = () if health.power else keys_that_help(cluster, subject)
@@ -241,7 +246,7 @@ def _trim_remainders(
     """Remove the advice on earlier causes that is not needed beside the offered `keys`."""
     if not is_vm:
         return replace(past, remainders=())  # `c` has no VM to act on.
-    if keys - {"c"}:
+    if keys - {"c", CHECKLIST.key}:
         return replace(past, remainders=())  # Those keys remove the constraint in a safe order.
     return omit_told_remainders(past, causes)
 

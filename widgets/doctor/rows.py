@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec import Struct, field
 
@@ -152,7 +153,7 @@ def entries(found: Examination, vm: str | None, unfolded: frozenset[str]) -> Ite
     if found.report is None:
         return
     if vm is not None:
-        checklist = sorted(found.report.affecting(vm), key=_worst_first)
+        checklist = sorted(found.report.affecting(vm), key=partial(_rank_in_checklist, vm))
         yield from _single(checklist, "", inner=False)
         return
     for alike in group_findings(found.report.findings):
@@ -163,8 +164,16 @@ def entries(found: Examination, vm: str | None, unfolded: frozenset[str]) -> Ite
             yield Entry(state.value, findings)
 
 
-def _worst_first(finding: Finding) -> tuple[int, int]:
-    return finding.state.rank, finding.topic.rank
+def is_about(vm: str, finding: Finding) -> bool:
+    """Return whether a finding of the VM's checklist is its own, or hinders its migration."""
+    return finding.vm == vm or (finding.state in TROUBLE and finding.hinders)
+
+
+def _rank_in_checklist(vm: str, finding: Finding) -> tuple[int, ...]:
+    """Problems come first, and among them those that are about this VM."""
+    is_fine = finding.state not in TROUBLE
+    is_general = not is_about(vm, finding)
+    return is_fine, is_general, finding.state.rank, finding.vm != vm, finding.topic.rank
 
 
 def _group(alike: tuple[Finding, ...], unfolded: frozenset[str]) -> Iterator[Entry]:

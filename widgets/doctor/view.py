@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
@@ -24,7 +24,7 @@ from backends.model.replace import replace
 from widgets.base.table import KeyedTable
 from widgets.doctor.details import details
 from widgets.doctor.header import DoctorHead
-from widgets.doctor.rows import Entry, Examination, PendingFix, entries, row
+from widgets.doctor.rows import Entry, Examination, PendingFix, entries, is_about, row
 
 _WIDE = 100
 
@@ -165,9 +165,9 @@ class DoctorView(Vertical):
 
     def watch_vm(self) -> None:
         self._draw()
-        worst = min(self._entries.values(), key=_rank, default=None)
-        if worst is not None:
-            self._table.select(worst.key)
+        first = _choose_first(list(self._entries.values()), self.vm)
+        if first is not None:
+            self._table.select(first.key)
 
     def _draw(self) -> None:
         mobility = self._mobilities.get(self.vm or "", UNKNOWN)
@@ -255,5 +255,9 @@ _NOT_OURS = "vmferry does not apply this fix. Do it yourself; {} copies it:"
 _NO_FIX = "no command fixes this"
 
 
-def _rank(entry: Entry) -> int:
-    return -1 if entry.waiting is not None else entry.state.rank
+def _choose_first(shown: Sequence[Entry], vm: str | None) -> Entry | None:
+    """Choose the row for the cursor. In a checklist, it is the first one that is about the VM."""
+    for entry in shown:
+        if vm is None or entry.waiting is not None or is_about(vm, entry.findings[0]):
+            return entry
+    return next(iter(shown), None)

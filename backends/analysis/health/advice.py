@@ -6,13 +6,24 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence
 
-from backends.analysis.health.problems import Health, Problem, Step
+from backends.analysis.health.problems import (
+    Grade,
+    Health,
+    Problem,
+    ProblemKind,
+    Step,
+)
+from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.findings import Family, Finding, Fix, Report
 from backends.model.replace import replace
 
 _MOST_FIXES = 2
 _FAILED = re.compile(r"its (?P<task>\w+) failed on (?P<node>[^:]+):")
+_MOBILITY_PROBLEMS = {
+    MobilityKind.FAILS: (Grade.WARNING, "a live migration of {} would fail"),
+    MobilityKind.REBOOT: (Grade.NOTE, "a move would reboot {}"),
+}
 
 
 def list_causes(health: Health, subject: str) -> list[Problem]:
@@ -28,6 +39,28 @@ def list_causes(health: Health, subject: str) -> list[Problem]:
             steps.append(step if cause.vm in (None, subject) else replace(step, key=None))
         causes.append(replace(cause, steps=tuple(steps)))
     return causes
+
+
+def judge_mobility(vm: str, mobility: Mobility, fault: str = "") -> Problem | None:
+    """A VM without live migration is configured so by its owner: that is a note. A migration that
+    would fail is a warning. `fault`: what is wrong with its node."""
+    if mobility.kind not in _MOBILITY_PROBLEMS:
+        return None
+    grade, words = _MOBILITY_PROBLEMS[mobility.kind]
+    why = f": {mobility.why}" if mobility.why else ""
+    text = f"{words.format(vm)}{why}"
+    return Problem(grade, ProblemKind.MOVE, text, vm, fault=fault or mobility.why or "")
+
+
+def lead_with_mobility(causes: Sequence[Problem], vm: str, mobility: Mobility) -> list[Problem]:
+    """Put first why the VM cannot migrate live, unless it has an error, which matters more."""
+    problem = judge_mobility(vm, mobility)
+    if problem is None or any(cause.grade is Grade.ERROR for cause in causes):
+        return list(causes)
+    command = shlex.join(("vmferry", "doctor", "--vm", vm))
+    step = Step("see what prevents a live migration", command, key="v")
+    others = [cause for cause in causes if cause.kind is not ProblemKind.MOVE]
+    return [replace(problem, grade=Grade.WARNING, steps=(step,)), *others]
 
 
 def omit_told_reasons(now: PlacementReasons, causes: Sequence[Problem]) -> PlacementReasons:

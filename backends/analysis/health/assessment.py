@@ -16,7 +16,7 @@ from backends.analysis.constraints import (
     still_moved,
     without_preference,
 )
-from backends.analysis.health.advice import advise_on_finding
+from backends.analysis.health.advice import advise_on_finding, judge_mobility
 from backends.analysis.health.causes import (
     QUORUM,
     Errors,
@@ -54,7 +54,7 @@ from backends.analysis.health.problems import (
 )
 from backends.analysis.health.sightings import describe_sighting, step_for_sighting
 from backends.analysis.hosts import needs_libvirt
-from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.analysis.moves.mobility import Mobility
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import failed_migration, places
 from backends.analysis.pauses import advise_on_pause
@@ -513,21 +513,12 @@ def _steps_for_bans(cluster: Cluster, vm: VM, bans: Sequence[Constraint]) -> tup
     return advise_on_bans(cluster, vm, bans, may_be_intended=True)
 
 
-_MOBILITY_PROBLEMS = {
-    MobilityKind.FAILS: (Grade.WARNING, "a live migration of {} would fail"),
-    MobilityKind.REBOOT: (Grade.NOTE, "a move would reboot {}"),
-}
-
-
 def _of_mobility(known: _Judged) -> Iterator[Problem]:
-    """A VM without live migration is configured so by its owner: that is a note. A migration that
-    would fail is a warning."""
-    vm, mobility = known.vm, known.mobility
-    found = _MOBILITY_PROBLEMS.get(mobility.kind) if mobility is not None else None
-    if found is not None and mobility is not None:
-        why = f": {mobility.why}" if mobility.why else ""
-        text, fault = f"{found[1].format(vm.id)}{why}", known.fault or mobility.why or ""
-        yield Problem(found[0], ProblemKind.MOVE, text, vm.id, fault=fault)
+    if known.mobility is None:
+        return
+    problem = judge_mobility(known.vm.id, known.mobility, known.fault)
+    if problem is not None:
+        yield problem
 
 
 def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:

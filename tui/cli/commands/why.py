@@ -10,9 +10,9 @@ from contextlib import suppress
 import click
 
 from backends.analysis import placement
-from backends.analysis.health.advice import list_causes, omit_told_remainders
+from backends.analysis.health.advice import lead_with_mobility, list_causes, omit_told_remainders
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.problems import Health, HealthInputs, Problem
+from backends.analysis.health.problems import Assessment, Health, HealthInputs, Problem
 from backends.analysis.power.state import is_pacemaker_silent, observe_power
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
@@ -119,6 +119,9 @@ async def _of_now(
             known = await _ask_doctor(backend, known)
             health = judge_health(cluster, known)
         causes = list_causes(health, reasons.subject)
+        if (vm := cluster.vm(reasons.subject)) is not None:
+            mobility = Assessment(health, known.mobilities).mobility_of(vm)
+            causes = lead_with_mobility(causes, vm.id, mobility)
         if causes and not as_json:  # at once: the history may take a while
             _show_problems(screen, health, causes, cluster.taken_at)
         explanation = Explanation(reasons.subject)
