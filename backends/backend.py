@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from backends.model.audit import Loss, PlannedMoves, Responses
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
+    from backends.model.power_switches import PowerSwitches
     from backends.model.prompts import Ask
     from backends.model.replicas import DrbdDisks
 
@@ -99,6 +100,8 @@ class Backend(ABC):
         The state is then stale, and comes from the CIB that a node has saved."""
         self.accepts_stopped = False
         """Whether it does so even if that CIB has no marks of a shutdown."""
+        self.power_switches: PowerSwitches | None = None
+        """Only the demo has them."""
         self._states: Latest[Cluster] = Latest()
 
     async def __aenter__(self) -> Self:

@@ -7,16 +7,20 @@ from collections.abc import Callable, Iterator
 
 from textual import events
 from textual.geometry import Offset
-from textual.widgets import Button, Static
+from textual.widgets import Button, OptionList, Static
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.model.cluster import NodeState, VMState
 from backends.model.keys import own_key
+from tui.action import ActionSpec
+from tui.actions.node_failure import FAIL_NODE, POWER_ON
 from tui.app import VmferryApp
 from widgets.base.keymap import bound_key
 
 _VM, _TARGET = "web1", "bravo"
 _UNFIT_VM, _NODE = "legacy-erp", "charlie"
-_FAST_SPEED = 10.0
+_LOST_VM, _LOST_NODE = "gitlab", "delta"
+_FAST_SPEED = 20.0
 _GROUP = "tour"
 _GRIP = 10
 """Cells into the card: there the pointer does not hide its name."""
@@ -85,12 +89,14 @@ class TourApp(VmferryApp):
         main = self.get_default_screen()
         # A VM is selected before its card has a place that could be pressed.
         await self._until(lambda: self.screen is main and main.board.cursor_at is not None)
-        await self._say("A simulated Pacemaker cluster: four nodes, and their VMs.", 4)
+        await self._say("A simulated Pacemaker cluster: four nodes, and their VMs.", 3)
         await self._move()
         await self._refuse_reboot()
         await self._evacuate()
         await self._bring_back()
-        await self._say("All nodes are in service again, and no guest was rebooted.", 4)
+        await self._say("All nodes are in service again, and no guest was rebooted.", 3)
+        await self._fail_node()
+        await self._explain_failure()
         self._hand_over()
 
     async def _move(self) -> None:
@@ -123,6 +129,44 @@ class TourApp(VmferryApp):
         self._press_on_node("b")
         await self._confirm(f"A second {own_key('b')} moves its VMs back.", 3)
         await self._fast_forward("Fast forward: the VMs return.")
+
+    async def _fail_node(self) -> None:
+        await self._choose(FAIL_NODE, f"What if a node fails? We cut the power of {_LOST_NODE}.")
+        await self._say(f"{_LOST_NODE} is lost. Pacemaker fences it, then restarts its VMs.", 3)
+        await self._until(self._has_recovered)
+        await self._say("They run on the other nodes now, and are marked as rebooted.", 3)
+
+    def _has_recovered(self) -> bool:
+        vm = self.get_default_screen().cluster.vm(_LOST_VM)
+        return vm is not None and vm.node != _LOST_NODE and vm.state is VMState.RUNNING
+
+    async def _explain_failure(self) -> None:
+        main = self.get_default_screen()
+        main.board.select(_LOST_VM)
+        self._send(events.Key(bound_key("w"), None))
+        await self._until(lambda: self.screen is not main)
+        await self._say(f"The key {own_key('w')} explains why {_LOST_VM} was rebooted.", 7)
+        self._send(events.Key("escape", None))
+        await self._until_idle()
+        await self._choose(POWER_ON, f"We switch {_LOST_NODE} on again.")
+        await self._until(self._has_rejoined)
+
+    def _has_rejoined(self) -> bool:
+        node = self.get_default_screen().cluster.node(_LOST_NODE)
+        return node is not None and node.state is NodeState.ONLINE
+
+    async def _choose(self, spec: ActionSpec, caption: str) -> None:
+        """Choose an entry in the menu of the node that fails."""
+        main = self.get_default_screen()
+        main.board.select(None, _LOST_NODE)
+        await main.wait_for_refresh()  # the menu opens at the cursor
+        self._send(events.Key(bound_key("full_stop"), None))
+        await self._until(lambda: isinstance(self.focused, OptionList))
+        options = self.screen.query(OptionList).first()
+        options.highlighted = options.get_option_index(spec.name)
+        await self._say(caption, 2.5)
+        self._send(events.Key("enter", None))
+        await self._until_idle()
 
     async def _drag(self, vm: str, node: str) -> None:
         main = self.get_default_screen()

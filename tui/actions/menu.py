@@ -18,7 +18,7 @@ from textual.widgets.option_list import Option
 from backends.model.cluster import Cluster
 from backends.model.keys import own_key
 from tui.action import Action, ActionSpec
-from tui.actions.registry import SPECS
+from tui.actions.registry import MENU_SPECS, SPECS
 from tui.dialogs.choices import Choices
 from tui.dialogs.modal import Modal
 from widgets.base.content import styled
@@ -90,7 +90,7 @@ class ActionMenu(Modal[str]):
     def _groups(self) -> dict[str, list[ActionSpec]]:
         """Group the actions by their subject: the marked VMs, the VM, its node, the cluster."""
         chosen = self._chosen
-        specs = [spec for spec in SPECS.values() if self._applies(self._actions[spec.name])]
+        specs = [MENU_SPECS[name] for name, each in self._actions.items() if self._applies(each)]
         marked = (spec.subject(chosen) for spec in specs if spec.takes_marks)
         subjects = (*marked, chosen.vm, chosen.resource, chosen.domain, chosen.node, "")
         return {
@@ -116,7 +116,7 @@ class ActionMenu(Modal[str]):
     def _explain(self) -> None:
         """Say what the highlighted action does, or why it is not possible."""
         if isinstance(self.focused, OptionList) and (option := self.focused.highlighted_option):
-            spec = SPECS[option.id or ""]
+            spec = MENU_SPECS[option.id or ""]
             objection = self._actions[spec.name].objection(self._chosen)
             text = styled(f"Not now: {objection}", Tone.WARN) if objection else styled(spec.tooltip)
             self.query_one("#about", Static).update(text)

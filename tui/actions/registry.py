@@ -19,6 +19,7 @@ from tui.actions.domain import DOMAIN_XML, DomainAction
 from tui.actions.evacuation import EVACUATE, EvacuateAction
 from tui.actions.logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.move import PICK_UP
+from tui.actions.node_failure import FAIL_NODE, POWER_ON, PowerSwitchAction
 from tui.actions.power import SHUT_DOWN_CLUSTER, START_CLUSTER, ShutdownAction, StartAction
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.rescue import ABORT, GUARD, RescueAction
@@ -71,3 +72,15 @@ ACTIONS = (
 )  # fmt: skip
 
 SPECS = {spec.name: spec for spec, _ in ACTIONS}
+MENU_SPECS = SPECS | {spec.name: spec for spec in (FAIL_NODE, POWER_ON)}
+"""Also those of the demo, which have no key and are only in its menu."""
+
+
+def make_actions(given: Services) -> dict[str, Action]:
+    """Make the actions that this cluster has, by name."""
+    actions = {spec.name: make(given) for spec, make in ACTIONS}
+    switches = given.runner.backend.power_switches
+    if switches is not None:
+        actions[FAIL_NODE.name] = PowerSwitchAction(given.runner, switches, on=False)
+        actions[POWER_ON.name] = PowerSwitchAction(given.runner, switches, on=True)
+    return actions

@@ -9,15 +9,17 @@ from typing import ClassVar
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.mains import Mains
 from support.app_operator import Operator
 from support.app_scene import boots, writes
 from support.paths import ROOT
-from tui.tour import TourApp
+from tui.tour import Caption, TourApp
 
 
 @asynccontextmanager
-async def touring(journal, size, stop_at, rest_s=0.01):
-    """A tour without pauses, but for an endless one as soon as `stop_at` is true."""
+async def touring(journal, size, stop_at, rest_s=0.01, go_on=None):
+    """A tour without pauses, which waits for `go_on` whenever `stop_at` is true."""
+    go_on = go_on or asyncio.Event()
 
     class Hurried(TourApp):
         CSS_PATH: ClassVar = [ROOT / "tui" / path for path in TourApp.CSS_PATH]
@@ -25,23 +27,35 @@ async def touring(journal, size, stop_at, rest_s=0.01):
         async def rest(self, seconds):
             await asyncio.sleep(rest_s)
             if stop_at(self):
-                await asyncio.Event().wait()
+                await go_on.wait()
+                go_on.clear()
 
-    app = Hurried(SimulatedBackend(4, 24, 1, 0, "calm"), journal)
+    backend = SimulatedBackend(4, 24, 1, 0, "calm")
+    backend.power_switches = Mains(backend.world.state)
+    app = Hurried(backend, journal)
     async with app.run_test(size=size, notifications=True) as pilot:
         yield Operator(app, pilot, app.backend)
 
 
 @pytest.mark.parametrize("size", [(80, 24), (132, 36)])
-async def test_it_moves_refuses_a_reboot_evacuates_and_ends_well(journal, size):
-    async with touring(journal, size, lambda app: False) as operator:
+async def test_it_moves_refuses_a_reboot_evacuates_and_explains_a_failure(journal, size):
+    def shows_menu_or_why(app):
+        said = "".join(str(caption.content) for caption in app.screen.query(Caption))
+        return "What if" in said or "explains why" in said
+
+    go_on = asyncio.Event()
+    async with touring(journal, size, shows_menu_or_why, go_on=go_on) as operator:
         state, before = operator.backend.world.state, boots(operator)
         homes = {name: guest.host for name, guest in state.guests.items()}
         await operator.until(lambda: state.guests["web1"].host == "bravo", "moved", step_s=3)
         await operator.until(lambda: state.guests["api"].host != "charlie", "left", step_s=5)
-        await operator.until(lambda: not operator.app.is_playing, "played", step_s=5)
+        await operator.until(lambda: operator.sees("What if a node fails?"), "back", step_s=5)
         assert boots(operator) == before
         assert {name: g.host for name, g in state.guests.items()} == homes | {"web1": "bravo"}
+        go_on.set()
+        await operator.until_sees("gitlab went down with delta", step_s=5)
+        go_on.set()
+        await operator.until(lambda: not operator.app.is_playing, "played", step_s=5)
         assert all(node.can_host for node in operator.main.cluster.nodes)
         assert operator.controller.health_monitor.assessment.health.worst is None
 

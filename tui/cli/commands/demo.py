@@ -15,6 +15,7 @@ import click
 from click.core import ParameterSource
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
+from backends.clusters.simulated.mains import Mains
 from backends.clusters.simulated.scenarios import furnish_plain_demo
 from backends.journal.store import Journal
 from backends.model.errors import Unknown
@@ -107,7 +108,7 @@ class DemoCommand(Command, click.Group):
     subcommand_metavar="[COMMAND]",
     examples={
         "vmferry demo": "Four nodes and 24 VMs",
-        "vmferry demo --tour": "Watch a move, a refused reboot and an evacuation",
+        "vmferry demo --tour": "Watch a move, an evacuation and a node failure",
         "vmferry demo --scenario node-loss": "A node dies, is fenced, and comes back",
         "vmferry demo --scenario night why web1": "Explain what happened to web1 last night",
     },
@@ -167,7 +168,8 @@ def demo(
 ) -> int | None:
     """Open the board on a simulated cluster, or run a COMMAND on it.
 
-    Each run begins with a new cluster, and leaves nothing on this machine.
+    Each run begins with a new cluster, and leaves nothing on this machine. On the board, a
+    node's menu can fail the node, and power it on again.
     """
     session = replace(session, is_demo=True)
     if tour:
@@ -206,6 +208,7 @@ def demo(
 
     backend = SimulatedBackend(nodes, vms, seed, speed, scenario or "calm", target.read_only)
     backend.restores_power = True
+    backend.power_switches = Mains(backend.world.state)
     if scenario is None:
         furnish_plain_demo(backend.world)
     with journal_directory() as directory:
