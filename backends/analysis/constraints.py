@@ -142,6 +142,19 @@ def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
     return next((each for each in moves if each.prefers == preference.node), None)
 
 
+def is_move_constraint(
+    constraint: Constraint, having: Iterable[Record], lacking: Iterable[Record]
+) -> bool:
+    """Return whether this is the temporary constraint of a move that only the first of these two
+    sets of records has. One that has displaced the VM's own preference stands for that too."""
+    if constraint.kind is not ConstraintKind.PREFER or constraint.node is None:
+        return False
+    move = (constraint.vm, constraint.node)
+    if any((each.resource, each.prefers) == move for each in lacking):
+        return False
+    return any((each.resource, each.prefers) == move and not each.displaced for each in having)
+
+
 def ids_kept_by_moves(
     cluster: Cluster, vms: Iterable[str], targets: Collection[str]
 ) -> frozenset[str]:

@@ -86,6 +86,10 @@ class Entry(Struct, frozen=True):
     """Of a failed operation. `text` quotes it."""
     is_of_migration: bool = False
     """Whether it changes the operations `migrate_to` or `migrate_from`."""
+    is_temporary: bool = False
+    """Whether it makes or reverts one of vmferry's temporary settings, and nothing else."""
+    is_reversal: bool = False
+    """Whether it ends a temporary maintenance mode, or the constraint of a move."""
     guest_end: str | None = None
     """How the guest had ended before, without Pacemaker's doing, according to QEMU's log."""
 

@@ -44,7 +44,7 @@ class Timeline(KeyedTable):
         self._steps = {str(first + index): steps for index, steps in group_moves(events).items()}
         seen = {key: headline(steps) for key, steps in self._steps.items()}
         self._events = {**self._recorded, **seen}
-        self.show({key: _row(event, now) for key, event in self._events.items()})
+        self.show({key: _row(e, now) for key, e in self._events.items() if not e.is_detail})
 
     @property
     def selected_event(self) -> Event | None:
@@ -52,7 +52,7 @@ class Timeline(KeyedTable):
 
     def whole(self, event: Event) -> Content:
         """This event with its steps, and what else happened shortly before and after it, whatever
-        the filter is."""
+        the filter is. Only this has the details."""
         lines = []
         for key, each in self._events.items():
             if abs(each.at - event.at) <= NEAR_S:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from backends.analysis.constraints import is_move_constraint
 from backends.analysis.op_history import last_operation
 from backends.analysis.states import node_state_text, state_text
 from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
@@ -35,6 +36,8 @@ class Event(Struct, frozen=True):
     """Why a guest was restarted."""
     is_estimated: bool = False
     """Whether its downtime is what was seen, and not yet what was recorded."""
+    is_detail: bool = False
+    """Whether it is only a step of vmferry's own work, such as a temporary setting."""
 
     @property
     def code(self) -> str:
@@ -96,16 +99,19 @@ class _Change(NamedTuple):
     node: str | None = None
     state: str | None = None
     failure: Failure | None = None
+    is_detail: bool = False
 
 
 def _event(change: _Change, at: float, author: Author | None, ends: Mapping[str, str]) -> Event:
     """The author is named with what only a change of the configuration can cause."""
-    kind, severity, text, vm, node, state, failure = change
+    kind, severity, text, vm, node, state, failure, is_detail = change
     configured = kind in ("constraint", "constraint-removed") or state == NodeState.STANDBY
     who = str(author) if configured and author is not None else None
     cause = ends.get(vm or "") if kind == "migration-failed" else None
     text += f" (by {who})" if who else ""
-    return Event(at, kind, severity, text, vm, node, cause, state, who, failure)
+    return Event(
+        at, kind, severity, text, vm, node, cause, state, who, failure, is_detail=is_detail
+    )
 
 
 _told = attrgetter("state", "node", "constraints")
@@ -133,6 +139,8 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
             yield from _of_migration(migrations.get(vm.id), moving.get(vm.id), vm)
         if known is not vm and (known is None or _told(known) != _told(vm)):
             yield from _of_vm(known, vm, migrations.get(vm.id))
+            if known is not None:
+                yield from _of_constraints(before, after, known, vm)
     for name in vms:
         yield _Change(
             "vm-removed", Severity.WARNING, f"{name} was removed from the configuration", name
@@ -248,16 +256,32 @@ def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator
     elif before.node != after.node and after.node and before.node and migrated is None:
         text = f"{after.id} went from {before.node} to {after.node}"
         yield _Change("vm-moved", Severity.WARNING, text, after.id, after.node)
-    gone = {constraint.id for constraint in before.constraints}
-    for constraint in after.constraints:
-        if constraint.id not in gone:
-            text = f"constraint {constraint.id} was set"
-            yield _Change("constraint", Severity.NEUTRAL, text, after.id, constraint.node)
-    left = {constraint.id for constraint in after.constraints}
-    for constraint in before.constraints:
-        if constraint.id not in left:
-            text = f"constraint {constraint.id} was removed"
-            yield _Change("constraint-removed", Severity.NEUTRAL, text, after.id, constraint.node)
+
+
+def _of_constraints(before: Cluster, after: Cluster, old: VM, new: VM) -> Iterator[_Change]:
+    """A constraint is a detail if it comes or goes together with the record of its move."""
+    for kind, verb, vm, other, having, lacking in (
+        ("constraint", "set", new, old, after, before),
+        ("constraint-removed", "removed", old, new, before, after),
+    ):
+        unchanged = {constraint.id for constraint in other.constraints}
+        for constraint in vm.constraints:
+            if constraint.id in unchanged:
+                continue
+            text = f"constraint {constraint.id} was {verb}"
+            is_own = is_move_constraint(constraint, having.records, lacking.records)
+            yield _Change(kind, Severity.NEUTRAL, text, vm.id, constraint.node, is_detail=is_own)
+
+
+def list_kept_constraints(before: Cluster, after: Cluster) -> Iterator[Event]:
+    """Yield an event for each constraint of a move that stays although its record is gone."""
+    for name in sorted({record.resource for record in before.records if record.prefers}):
+        vm = after.vm(name)
+        for constraint in vm.constraints if vm else ():
+            if is_move_constraint(constraint, before.records, after.records):
+                text = f"constraint {constraint.id} was kept"
+                at, node = after.taken_at, constraint.node
+                yield Event(at, "constraint-kept", Severity.NEUTRAL, text, name, node)
 
 
 def _standing(vm: VM) -> str:

@@ -8,12 +8,15 @@ from typing import TypeVar
 from lxml import etree
 from msgspec import Struct
 
+from backends.analysis.constraints import is_move_constraint
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.patch import Change, Part, Step, section
 from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.commands.constraint_commands import turn_id
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib import records
+from backends.pacemaker.cib.editor import without_temporary_settings
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.xml import parse
@@ -80,9 +83,12 @@ class _Configurations(Struct, frozen=True):
         node: str | None = None,
         reason: str | None = None,
         quiet: bool = False,
+        is_temporary: bool = False,
+        is_reversal: bool = False,
     ) -> Change:
         at = self.after.at
         entry = Entry(at, kind, severity, text, vm, node, who=self.author, reason=reason)
+        entry = replace(entry, is_temporary=is_temporary or is_reversal, is_reversal=is_reversal)
         return Change(entry, parts, quiet=quiet)
 
     def _options(self) -> Iterator[Change]:
@@ -153,7 +159,9 @@ class _Configurations(Struct, frozen=True):
                 vm = element.get("rsc")
                 vm = vm if any(vm == each.id for each in self.after.cib.vms) else None
                 text = f"the constraint {name} was {verb}: {_constraint_text(element)}"
-                yield self.change(text, _constraint(name), kind="constraint", vm=vm)
+                is_turn = name == turn_id(element.get("then", ""))
+                part = _constraint(name)
+                yield self.change(text, part, kind="constraint", vm=vm, is_temporary=is_turn)
 
     def _set(self, constraint: Constraint) -> Change:
         ban = constraint.kind is ConstraintKind.BAN
@@ -161,13 +169,28 @@ class _Configurations(Struct, frozen=True):
         severity = Severity.WARNING if ban else Severity.NEUTRAL
         text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"
         part, vm, node = _constraint(constraint.id), constraint.vm, constraint.node
-        return self.change(text, part, kind=kind, severity=severity, vm=vm, node=node)
+        moved = [(r.resource, r.prefers) for r in self.after.cib.records if r.prefers]
+        displaced = [(r.resource, r.displaced.node) for r in self.before.cib.records if r.displaced]
+        return self.change(
+            text,
+            part,
+            kind=kind,
+            severity=severity,
+            vm=vm,
+            node=node,
+            is_temporary=not ban and (vm, node) in moved,
+            is_reversal=not ban and (vm, node) in displaced,
+        )
 
     def _cleared(self, constraint: Constraint) -> Change:
         """The entry has the node that the constraint named, and the constraint's id as `reason`."""
         name, vm, node = constraint.id, constraint.vm, constraint.node
         text = f"the constraint {name} of {vm} was removed"
-        return self.change(text, _constraint(name), kind="cleared", vm=vm, node=node, reason=name)
+        part = _constraint(name)
+        is_own = is_move_constraint(constraint, self.before.cib.records, self.after.cib.records)
+        return self.change(
+            text, part, kind="cleared", vm=vm, node=node, reason=name, is_reversal=is_own
+        )
 
     def _resources(self) -> Iterator[Change]:
         was = {vm.id: vm for vm in self.before.cib.vms}
@@ -206,7 +229,16 @@ class _Configurations(Struct, frozen=True):
         if old.maintenance is not new.maintenance:
             word = "put in" if new.maintenance else "taken out of"
             text = f"{name} was {word} maintenance mode"
-            yield self.change(text, part, kind="vm-maintenance", severity=warning, vm=name)
+            was_held, is_held = _is_held(self.before, old), _is_held(self.after, new)
+            yield self.change(
+                text,
+                part,
+                kind="vm-maintenance",
+                severity=warning,
+                vm=name,
+                is_temporary=is_held and not was_held,
+                is_reversal=was_held and not is_held,
+            )
         if old.target_role != new.target_role:
             text = f"the target role of {name} was set to {new.target_role or 'its default'}"
             yield self.change(text, part, kind="target-role", severity=warning, vm=name)
@@ -227,8 +259,14 @@ class _Configurations(Struct, frozen=True):
         phrases: dict[str, list[str]] = {}
         tuned: set[str] = set()
         around = {e.get("id") for e in new.iter(*_OWNERS) if _ids(e) & vms.keys()}
-        for (owner, kind, name), was, now in _different(_settings(old), _settings(new)):
+        lasting = self._list_lasting(old, new)
+        changed_for_good: set[str] = set()
+        differences = _different(_settings(old), _settings(new))
+        for key, was, now in sorted(differences, key=lambda each: each[0] not in lasting):
+            owner, kind, name = key
             if not self._is_told_otherwise(kind, name, of_vm=owner in around):
+                if key in lasting:
+                    changed_for_good.add(owner)
                 what = name if kind == "option" and " of " in name else f"{kind} {name}"
                 phrases.setdefault(owner, []).append(f"its {what} was {_set(was, now)}")
                 if name.endswith((" of migrate_to", " of migrate_from")):
@@ -236,8 +274,14 @@ class _Configurations(Struct, frozen=True):
         for owner, said in phrases.items():
             vm = owner if owner in vms else None
             text = f"the configuration of {owner} was changed: {_join_phrases(said)}"
-            change = self.change(text, part, vm=vm)
+            change = self.change(text, part, vm=vm, is_temporary=owner not in changed_for_good)
             yield replace(change, entry=replace(change.entry, is_of_migration=owner in tuned))
+
+    def _list_lasting(self, old: etree._Element, new: etree._Element) -> set[tuple[str, str, str]]:
+        """Return the settings that differ even without what vmferry has set temporarily."""
+        if self.before.cib.records or self.after.cib.records:
+            old, new = without_temporary_settings(old), without_temporary_settings(new)
+        return {key for key, _, _ in _different(_settings(old), _settings(new))}
 
     def _is_told_otherwise(self, kind: str, name: str, *, of_vm: bool) -> bool:
         """`of_vm`: whether it is a setting of a VM or of what contains one. Some of these have
@@ -246,6 +290,12 @@ class _Configurations(Struct, frozen=True):
             return of_vm or not self.after.cib.obstacles.capacity
         own = name in ("target-role", "maintenance")
         return of_vm and own and kind == _KINDS["meta_attributes"]
+
+
+def _is_held(recorded: TransitionInput, vm: VMResource) -> bool:
+    """Return whether vmferry has put the VM or its group into maintenance mode temporarily."""
+    held = {each.resource for each in recorded.cib.records if each.maintenance}
+    return vm.id in held or vm.group in held
 
 
 def _constraint(name: str) -> Part:

@@ -59,7 +59,8 @@ def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change
     yield from configured
     if not configured and author is not None and _is_changed_otherwise(before, after):
         text = "the configuration was changed"
-        yield Change(Entry(after.at, "configuration", Severity.NEUTRAL, text, who=author))
+        entry = Entry(after.at, "configuration", Severity.NEUTRAL, text, who=author)
+        yield Change(replace(entry, is_temporary=before.cib.records != after.cib.records))
     yield from _tickets(before, after)
     if before.quorum is not after.quorum and after.quorum is not None:
         severity = Severity.GOOD if after.quorum else Severity.BAD
@@ -72,10 +73,10 @@ def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change
     yield from _barred(before, after)
     for name, state in after.nodes.items():
         old = before.nodes.get(name)
-        entry = _of_node(name, old, state, before, after)
-        if entry is not None:
+        of_node = _of_node(name, old, state, before, after)
+        if of_node is not None:
             own = section("nodes", Step("node", "uname", name))
-            yield Change(entry, (own, state_of(name), *_connection_of(name, after)))
+            yield Change(of_node, (own, state_of(name), *_connection_of(name, after)))
 
 
 def _connection_of(name: str, after: TransitionInput) -> Iterator[Part]:

@@ -271,6 +271,18 @@ class Editor:
         return any(map(_is_safeguard, in_force))
 
 
+def without_temporary_settings(top: etree._Element) -> etree._Element:
+    """Return a copy of a resource, group or clone as it will be when its records are reverted."""
+    top = deepcopy(top)
+    for resource in [*top.iter(*_RESOURCES)]:
+        recorded = [each for record in records.records_of(resource) for each in record.settings]
+        in_force = [s for s in recorded if s.name != TURN and _read(resource, s) == s.value]
+        for setting in sorted(in_force, key=lambda s: s.name == CREATED):
+            if _read(resource, setting) is not None:
+                _restore(resource, setting)
+    return top
+
+
 def _index_preferences(constraints: Iterable[etree._Element]) -> dict[str, etree._Element]:
     """Return the `cli-prefer` constraints among these, by resource."""
     named = ((each.get("rsc", ""), each) for each in constraints)

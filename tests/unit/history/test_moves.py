@@ -18,10 +18,10 @@ def test_a_recorded_move_is_one_event_once_its_constraint_is_gone():
 
 def test_the_end_of_the_protection_is_part_of_the_move():
     migrated = Entry(11, "migrated", Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
-    own = "ann with vmferry"
+    own = {"who": "ann with vmferry", "is_temporary": True}
     entries = [
-        Entry(10, "prefer", Severity.NEUTRAL, "", "web1", who=own, effects=(migrated,)),
-        Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo"),
+        Entry(10, "prefer", Severity.NEUTRAL, "", "web1", "bravo", effects=(migrated,), **own),
+        Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo", is_reversal=True, **own),
         Entry(
             18,
             "configuration",
@@ -29,6 +29,7 @@ def test_the_end_of_the_protection_is_part_of_the_move():
             "on-fail was removed",
             "web1",
             is_of_migration=True,
+            **own,
         ),
     ]
     assert [each.kind for each in fold_moves(entries)] == ["migrated"]

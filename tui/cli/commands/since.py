@@ -80,6 +80,8 @@ def _print_entries(entries: tuple[Entry, ...], *, whole: bool) -> None:
         _print_entry(entry)
     if len(chosen) > DIGEST_LINES:
         say(f"… and {len(chosen) - DIGEST_LINES} more: --all", Tone.QUIET)
+    if entries and not chosen:
+        say("only temporary settings of vmferry have changed; --all lists them", Tone.QUIET)
 
 
 async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
