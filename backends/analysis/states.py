@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from backends.analysis.op_history import failed_migration, places
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
+from backends.model.commands.resource_commands import HELD
 
 _NODE_WORDS = {
     NodeState.STANDBY: "in standby",
@@ -132,6 +133,14 @@ def standing_text(vm: VM) -> str:
     """The VM, its state and its nodes, such as `web1 is running on alpha`."""
     where = " and ".join(vm.nodes) or vm.node
     return f"{vm.id} {state_text(vm)}{f' on {where}' if where else ''}"
+
+
+def is_guarded_after_migration(vm: VM) -> bool:
+    """Whether its migration has ended under vmferry's temporary maintenance mode, as in an abort.
+    Pacemaker calls the VM blocked or failed until it is probed again."""
+    if vm.own_maintenance != HELD or vm.missing:
+        return False
+    return vm.state is VMState.BLOCKED or failed_migration(vm) is not None
 
 
 def unmanaged_text(cluster: Cluster, vm: VM) -> str:

@@ -163,8 +163,18 @@ class GuestLedger:
         """Say where a VM is, and whether its guest has kept running; `None` if it is no VM."""
         if (vm := self._last.vm(name)) is None:
             return None
-        has_run_on = name in self.guests and _is_up(self._last, vm) and not self._fate(name)
-        return f"{standing_text(vm)}{', and was not restarted' if has_run_on else ''}"
+        return f"{standing_text(vm)}{', and was not restarted' if self.has_run_on(name) else ''}"
+
+    def has_run_on(self, name: str) -> bool:
+        """Return whether the guest has been up ever since the beginning."""
+        vm = self._last.vm(name)
+        if vm is None or name not in self.guests or name in self._past_notes:
+            return False
+        return _is_up(self._last, vm) and not self._fate(name)
+
+    def was_restarted(self, name: str) -> bool:
+        """Return whether Pacemaker has started a guest that had been running."""
+        return name in self._restarted
 
     def missing(self) -> set[str]:
         """Return the guests that libvirt no longer finds, perhaps because of the operation."""

@@ -36,6 +36,9 @@ from backends.model.text import count_colons
 class VmferryError(Exception):
     """What failed, where, and what to do about it."""
 
+    ending: str | None = None
+    """After a failed migration, the sentence that says where its guest is. It is shown last."""
+
     def __init__(self, what: str, *, where: str | None = None, fix: str | None = None) -> None:
         self.what = what
         self.where = where
@@ -151,4 +154,6 @@ def join_errors(errors: Sequence[VmferryError]) -> VmferryError:
     if len(texts := dict.fromkeys(error.text for error in errors)) == 1:
         return errors[0]
     fixes = dict.fromkeys(error.fix for error in errors if error.fix)
-    return WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)
+    joined = WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)
+    joined.ending = " ".join(error.ending for error in errors if error.ending) or None
+    return joined

@@ -34,7 +34,9 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
         summary = reports.summary
         if summary is not None and proposal.goal and not any(proposal.goal(backend.cluster)):
             # The goal is met, but the closing check has found harm. The last line says both.
-            raise WorkflowFailed(f"{summary}; but {harm.text}", fix=harm.fix) from harm
+            both = WorkflowFailed(f"{summary}; but {harm.text}", fix=harm.fix)
+            both.ending = harm.ending
+            raise both from harm
         raise
     _require_goal(proposal, reports.result)
     if reports.result is not None:

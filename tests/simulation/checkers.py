@@ -22,6 +22,7 @@ _IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
 _STANDBY = re.compile(r"\b(\w+) is (not )?in standby(?:, but| and|, and)")
 _KEEPS_RUNNING_ON = re.compile(r"\b(\w+)(?: stays blocked[^;]*; its guest)? keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")
+_STILL_RUNNING_ON = re.compile(r"\b(\w+) is still running on (\w+)")
 
 
 def check_write(trial: Trial, process: Process, before: set[str], after: set[str]) -> Iterator[str]:
@@ -137,11 +138,12 @@ def check_last_line(trial: Trial, process: Process) -> Iterator[str]:
     for node, negation in _STANDBY.findall(line):
         if node in state.hosts and state.hosts[node].stands_by == bool(negation):
             yield f"{process} says that {node} is {negation}in standby"
-    for vm, node in (*_IS_ON.findall(line), *_KEEPS_RUNNING_ON.findall(line)):
+    still_running = _STILL_RUNNING_ON.findall(process.last_line)  # It follows any "before that".
+    for vm, node in (*_IS_ON.findall(line), *_KEEPS_RUNNING_ON.findall(line), *still_running):
         is_known = vm in state.all_guests and node in state.hosts
         if is_known and not trial.witness.was_just_on(vm, node):
             yield f"{process} says that {vm} is on {node}, but it is on {state.all_guests[vm].host}"
-    for vm in _KEEPS_RUNNING.findall(line):
+    for vm in (*_KEEPS_RUNNING.findall(line), *(vm for vm, _ in still_running)):
         stops = (at for harm, at in trial.witness.harms.items() if harm[:2] == (vm, STOPPED))
         if any(conduct.began < at < state.now - BLIND_S for at in stops):
             yield f"{process} says that {vm} kept running, but it was stopped"

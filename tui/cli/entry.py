@@ -55,7 +55,7 @@ def run_command_line(
         return int(code or ExitCode.DONE)
     except VmferryError as error:
         logging.info("ended by an error", exc_info=True)
-        return _fail(args, error.text, error.fix, exit_code(error))
+        return _fail(args, error.text, error.fix, exit_code(error), error.ending)
     except click.ClickException as error:
         if isinstance(error, click.NoSuchOption):
             what, fix = error.message, intended_option(error)
@@ -70,13 +70,15 @@ def run_command_line(
         return _fail(args, describe_bug(error), save_bug(error), ExitCode.FAILED)
 
 
-def _fail(args: Sequence[str], what: str, fix: str | None, code: int) -> int:
+def _fail(
+    args: Sequence[str], what: str, fix: str | None, code: int, ending: str | None = None
+) -> int:
     """A monitoring system reads stdout, and has its own exit codes."""
     if _command_of(args) == "check":
         from tui.cli.commands.check import report_unknown
 
         return report_unknown(what)
-    _complain(what, fix=fix)
+    _complain(what, fix=fix, ending=ending)
     return code
 
 
@@ -95,10 +97,12 @@ def _help_of(error: click.ClickException) -> str:
     return f"{ctx.command_path} --help"
 
 
-def _complain(what: str, *, fix: str | None = None) -> None:
+def _complain(what: str, *, fix: str | None = None, ending: str | None = None) -> None:
     try:
         say(f"vmferry: {what}", Tone.BAD, err=True)
         if fix:
             say(f"  → {fix}", err=True)
+        if ending:
+            say(ending, err=True)
     except OSError:  # nobody reads the output any more
         discard_output(STDOUT, STDERR)

@@ -168,6 +168,8 @@ class AuditService:
 
     def _due(self) -> Budget | None:
         """The budget from which to ask now; `None` if there is no reason to ask."""
+        if any(action.is_rescue for action in self._runner.under_way):
+            return None  # The answer would only be about its maintenance mode, which soon ends.
         if not self._can_ask() or self._awaits_clearing():
             return None
         expired = self._monotonic() >= self._expires_at

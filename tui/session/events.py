@@ -6,12 +6,12 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from backends.analysis.health.events import Event, changes
+from backends.analysis.health.events import Event, changes, list_kept_constraints
 from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm, with_event
 from backends.analysis.health.restarts import RestartWatch, as_recorded
 from backends.journal.authorship import with_author
 from backends.journal.store import Journal, constraint_times
-from backends.model.cluster import LOST, Cluster, Node
+from backends.model.cluster import LOST, Cluster, Node, VMState
 from backends.model.errors import VmferryError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -52,6 +52,9 @@ _VISIBLE_IN_STATE = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Sta
 
 _WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
 """Stages of an action that follows a migration to its end."""
+
+_HOLDING = frozenset({Stage.GUARDING, Stage.PROBING, Stage.RELEASING})
+"""Stages whose commands put a resource into maintenance mode, probe it, and take it out again."""
 
 _BY_ABORT = frozenset({"migration-failed", "vm", "failure"})
 """Events that an abort causes on purpose, until its VM runs again."""
@@ -110,6 +113,7 @@ class SessionEvents:
             return
         elif cluster.history_position is None:  # who steps through the past makes nothing happen
             self.note(self._not_reported_by_actions((*changes(before, cluster), *restarts)))
+            self.note(list_kept_constraints(before, cluster))
             self._date_constraints(before, cluster)
             for node in cluster.nodes:
                 was = before.node(node.name)
@@ -172,10 +176,11 @@ class SessionEvents:
 
     @property
     def recent(self) -> Sequence[Event]:
-        """The newest events, oldest first."""
+        """The newest events without the details, oldest first."""
         then = self.newest.history_position if self.newest is not None else None
         if then is None:
-            return (*self.recorded[-RECENT:], *self.log.events)
+            seen = (event for event in self.log.events if not event.is_detail)
+            return (*self.recorded[-RECENT:], *seen)
         return [event for event in self.recorded if event.at <= then.at][-RECENT:]
 
     @property
@@ -215,7 +220,8 @@ class SessionEvents:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity
-            self._note("report", severity, report.line, report.vm)
+            is_detail = report.is_command and report.stage in _HOLDING
+            self._note("report", severity, report.line, report.vm, is_detail=is_detail)
             if done and report.vm in self._ours:
                 self._ours.discard(report.vm)
                 if self._arrived.pop(report.vm, None) is None:
@@ -230,7 +236,10 @@ class SessionEvents:
             self._aborted -= set() if wanted else set(vms)
             vm = next(iter(vms), "")
             severity = Severity.NEUTRAL if wanted else Severity.BAD
-            self._note("act-failed", severity, str(error), vm)
+            is_detail = wanted and error.ending is not None  # The other action has the result.
+            self._note("act-failed", severity, str(error), vm, is_detail=is_detail)
+            if error.ending and not wanted:
+                self._note("report", Severity.WARNING, error.ending, vm)
 
     def _not_reported_by_actions(self, events: Iterable[Event]) -> Iterator[Event]:
         """Leave out what an action reports itself; what our own abort caused is no alarm."""
@@ -239,8 +248,9 @@ class SessionEvents:
             if vm in self._aborted and event.kind in _BY_ABORT:
                 if event.severity is Severity.GOOD:
                     self._aborted.discard(vm)
+                    event = replace(event, is_detail=True)
                 elif event.node is not None:  # it is held somewhere: it was not lost by this
-                    event = replace(event, severity=Severity.NEUTRAL)
+                    event = replace(event, severity=Severity.NEUTRAL, is_detail=_is_abort(event))
             if event.kind == "migration-started":
                 self._said.discard(vm)
                 self._aborted.discard(vm)
@@ -251,8 +261,10 @@ class SessionEvents:
             else:
                 yield event
 
-    def _note(self, kind: str, severity: Severity, text: str, vm: str) -> None:
-        self.note([Event(self._clock(), kind, severity, text, vm or None)])
+    def _note(
+        self, kind: str, severity: Severity, text: str, vm: str, *, is_detail: bool = False
+    ) -> None:
+        self.note([Event(self._clock(), kind, severity, text, vm or None, is_detail=is_detail)])
 
     def _date_constraints(self, before: Cluster, cluster: Cluster) -> None:
         known = {constraint.id for vm in before.vms for constraint in vm.constraints}
@@ -261,6 +273,13 @@ class SessionEvents:
         self.constraints_since = {
             name: at for name, at in {**self.constraints_since, **dated}.items() if name in now
         }
+
+
+def _is_abort(event: Event) -> bool:
+    """Return whether every abort causes this event."""
+    if event.failure is not None:
+        return event.failure.task == "migrate_to"
+    return event.kind == "migration-failed" or event.state in (VMState.BLOCKED, VMState.FAILED)
 
 
 def _is_in_service(node: Node) -> bool:

@@ -49,6 +49,7 @@ from widgets.base.selection import Selection
 GROUP = "acts"
 NO_VM = "Select a VM first."
 NO_NODE = "Select a node first."
+QUEUE_FAILED = "A move in the queue went wrong"
 _LATEST = 4
 _MOST_STATES = 4
 _BUG = "a bug in vmferry has interrupted this"
@@ -311,13 +312,13 @@ class ActionRunner:
         self, action: RunningAction, result: Progress | None, error: VmferryError | None
     ) -> None:
         """Remove an action that has ended, and show its result, or why it failed."""
-        self._session_events.ended(action.vms, error, wanted=self.is_superseded(action))
+        joined = self._joined.pop(action, [])
+        is_superseded = action in self._superseded and not joined
+        self._session_events.ended(action.vms, error, wanted=is_superseded)
         self._on_ended()
         self.steps.pop(action, None)
-        joined = self._joined.pop(action, [])
         for each in (action, *joined):
             self.under_way.remove(each)
-        is_superseded = action in self._superseded and not joined
         self._superseded -= {action, *joined}
         summary, have_all_arrived = self._close_checklist(action, has_failed=error is not None)
         if error is None:
@@ -362,10 +363,13 @@ class ActionRunner:
         """Show why an action has failed, how far it came, and the state of its VMs."""
         vms = tuple(vm for each in (action, *joined) for vm in each.vms)
         parts = [error_content(error)]
+        if error.ending:
+            parts.insert(0, styled(error.ending))  # A long notice loses its last lines.
         if summary:
             parts.append(styled(summary))
-        parts += self._describe_states(vms)
-        title = "The queue stopped" if joined else action.failed
+        if not error.ending or self._have_constraints(vms):
+            parts += self._describe_states(vms)
+        title = QUEUE_FAILED if joined else action.failed
         self.ui.show_error(title, Content("\n").join(parts))
 
     def _close_checklist(self, action: RunningAction, *, has_failed: bool) -> tuple[str, bool]:
@@ -393,6 +397,10 @@ class ActionRunner:
     def is_superseded(self, action: RunningAction | None) -> bool:
         """Whether another action decides about it."""
         return action in self._superseded
+
+    def _have_constraints(self, vms: tuple[str, ...]) -> bool:
+        """Return whether one of these VMs has a ban or a preference."""
+        return any(vm.constraints for vm in self.backend.cluster.vms if vm.id in vms)
 
     def _describe_states(self, vms: tuple[str, ...]) -> list[Content]:
         """Return lines with the current state of these VMs. Many VMs are grouped by state."""

@@ -74,6 +74,8 @@ class Supervision(Protocol):
     """The resources that the operation's writes have named."""
     caused: set[Action]
     """What the scheduler has foreseen for those writes."""
+    aborted: set[str]
+    """The VMs whose running migration the operation has aborted."""
     ledger: GuestLedger | None
     """That of the operation's own closing check."""
 

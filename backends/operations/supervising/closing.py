@@ -10,11 +10,12 @@ from itertools import chain
 
 from backends.aio.limits import stretch
 from backends.analysis.blame import find_scope, widen_scope
+from backends.analysis.moves.ending import BrokenMove, describe_ending
 from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, Migration, Phase
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
-from backends.model.plan import Action
+from backends.model.plan import Action, ActionKind
 from backends.model.text import some_of
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.second_instances import find_copies
@@ -26,6 +27,7 @@ from backends.operations.states import SETTLED_WITHIN_S, TimeLimit, is_busy, wai
 
 IDLE_S = 30.0
 """What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
+_MIGRATION_TASKS = ("migrate_to", "migrate_from")
 
 
 class ClosingCheck:
@@ -58,6 +60,9 @@ class ClosingCheck:
         self._expected = {_strip_instance(action.resource) for action in actions}
         self._began = time.time()
         self._migrating_before = {migration.vm for migration in backend.cluster.migrations}
+        self._begun: dict[str, Migration] = {}
+        """The last migration that each VM was seen to begin."""
+        self._planned = [each for each in actions if each.kind is ActionKind.MIGRATE]
         risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
@@ -120,6 +125,9 @@ class ClosingCheck:
         caused = self._supervisor.caused
         self._ledger.scope = widen_scope(self._ledger.scope, cluster, touched, caused)
         self._ledger.take(cluster)
+        for migration in cluster.migrations:
+            if migration.phase not in (Phase.REQUESTED, Phase.WAITING):
+                self._begun[migration.vm] = migration
 
     async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
         """Combine these errors and their causes from the logs into the operation's final error.
@@ -135,7 +143,37 @@ class ClosingCheck:
         conclusion = conclude(setbacks, self._backend.cluster, vms)
         for text in conclusion.further_causes:
             self._report(note("", text))
+        if not self._is_interim:
+            moves = self._list_broken_moves()
+            conclusion.error.ending = describe_ending(self._backend.cluster, moves)
         return conclusion.error
+
+    def _list_broken_moves(self) -> list[BrokenMove]:
+        """Return the operation's migrations that have failed, or have not reached their target."""
+        ledger, cluster = self._ledger, self._backend.cluster
+        self._observe(cluster)
+        failed = {each.resource for each in ledger.failures if each.task in _MIGRATION_TASKS}
+        targets = {a.resource: a.target for a in self._planned if a.resource == self._subject}
+        targets |= {name: migration.target for name, migration in self._begun.items()}
+        moves = []
+        for name in sorted({*failed, *targets} & {*ledger.scope.resources, self._subject}):
+            vm = cluster.vm(name)
+            if vm is None:
+                continue
+            has_arrived = vm.nodes == (targets.get(name),)
+            if has_arrived and name not in failed:
+                continue
+            before = ledger.guests.get(name, vm)
+            move = BrokenMove(
+                name,
+                source=self._begun[name].source if name in self._begun else before.node,
+                has_failed=name in failed,
+                was_aborted=name in self._supervisor.aborted and not has_arrived,
+                was_restarted=ledger.was_restarted(name),
+                was_unharmed=ledger.has_run_on(name),
+            )
+            moves.append(move)
+        return moves
 
     async def settle(self) -> None:
         """Wait until Pacemaker's transitions have ended; later calls return at once. Raises

@@ -14,8 +14,8 @@ from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
 from backends.aio.race import cancel
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.moves.progress import progress_text
-from backends.analysis.op_history import calls
-from backends.analysis.states import standing_text
+from backends.analysis.op_history import calls, failed_migration
+from backends.analysis.states import is_guarded_after_migration, standing_text
 from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
@@ -75,6 +75,7 @@ class Supervisor:
         self.safeguards = Safeguards()
         self.edited: set[str] = set()
         self.caused: set[Action] = set()
+        self.aborted: set[str] = set()
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
         """Keeps the journal entry of the supervision open."""
@@ -342,6 +343,9 @@ class Supervisor:
     def _report(self, progress: Progress) -> None:
         """Pass a report on to the operator, and remember when."""
         self._reported_at = time.monotonic()
+        is_abort = progress.stage is Stage.ABORTING and progress.is_command
+        if is_abort and self.run.cluster.migration(progress.vm) is not None:
+            self.aborted.add(progress.vm)  # Otherwise it ends the job of a failed migration.
         self._tell(progress)
 
     def _report_news(self, supervised: SupervisedVM, step: Step | None, progress: Progress) -> None:
@@ -369,6 +373,8 @@ def _describe_progress(
     elif copies and (migration is None or migration.phase is Phase.WAITING):
         text = f"{vm.id} waits for {copies[0].vm}: {progress_text(copies[0])}"
         return Progress(copies[0].vm, Stage.FOLLOWING, text, copies[0])
+    elif migration is None and (failed_migration(vm) or is_guarded_after_migration(vm)):
+        text = f"the migration of {vm.id} has stopped"  # Pacemaker counts it on both nodes now.
     elif migration is None:
         is_at_rest = vm.state is VMState.RUNNING
         return Progress(vm.id, Stage.FOLLOWING, standing_text(vm), is_detail=is_at_rest)

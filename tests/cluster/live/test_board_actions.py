@@ -105,7 +105,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             await operator.confirm(
                 "Abort the migration of web2", "The guest keeps running on alpha"
             )
-            await operator.sees("web2 is on alpha; its guest was not restarted")
+            await operator.sees("Aborted. web2 is still running on alpha.")
 
         await operator.select("web1")
         await until(lambda: not operator.app.screen.controller.runner.under_way, "the move ended")

@@ -93,6 +93,6 @@ async def test_colleague_can_abort_a_guarded_migration(
             await until(lambda: found(mine, "web2").maintenance, "the guard")
             told = (await rescue(mine, "web2", RescueMode.ABORT, journal))[-1].text
             await guard
-            assert "not restarted" in told
+            assert told == "Aborted. web2 is still running on alpha."
     assert lab.where("web2") == "alpha"
     aftermath.check()

@@ -145,3 +145,19 @@ def test_read_only_aborts_nothing(vmferry: Vmferry) -> None:
     ended = vmferry("--read-only", "abort", "web1", "--yes", on=backend)
     assert ended.code == 4 and "read-only" in ended.err
     assert written(backend) == []
+
+
+def test_the_last_line_of_an_abort_says_where_the_guest_runs(vmferry: Vmferry) -> None:
+    ended = vmferry("abort", "web1", "--yes", on=copying())
+    assert ended.err.splitlines()[-1] == "Aborted. web1 is still running on alpha."
+
+
+def test_the_last_line_of_a_failed_move_follows_its_cause_and_the_advice(vmferry: Vmferry) -> None:
+    backend = calm()
+    backend.world.fail_next_migration("web1")
+    cause, advice, last = vmferry("move", "web1", "bravo", "--yes", on=backend).err.splitlines()[
+        -3:
+    ]
+    assert "the migration of web1 to bravo failed" in cause
+    assert advice.startswith("  → ")
+    assert last == "Migration failed. web1 is still running on alpha."

@@ -67,7 +67,7 @@ async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
     await until(lambda: found(backend, VM).maintenance, "guarded")
     told = (await carry_out(rescue, backend, VM, RescueMode.ABORT, journal))[-1].text
     await guard
-    assert "not restarted" in told
+    assert told == f"Aborted. {VM} is still running on {home}."
     assert place(backend, VM) == home
     assert [sent for sent in written(backend) if "--refresh" in sent] == [
         str(history_commands.reprobe(VM))

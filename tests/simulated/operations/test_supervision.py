@@ -128,7 +128,10 @@ async def test_a_colleagues_migration_gives_the_next_plan_a_figure(scene):
 async def test_after_a_failure_the_guest_runs_on_and_is_managed(scene, task, node):
     await scene.given(fails_next=task)
     await scene.plan()
-    assert f"keeps running on {node}" in str(await failure_of(scene.run()))
+    error = await failure_of(scene.run())
+    assert f"keeps running on {node}" in str(error)
+    state = "still running" if node == SOURCE else "running"
+    assert error.ending == f"Migration failed. {VM} is {state} on {node}."
     await scene.check(node)
 
 

@@ -51,7 +51,7 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert boots(operator) == before
         assert not left_behind(operator)
-        await operator.until_sees("its guest was not restarted")
+        await operator.until_sees(f"Aborted. web1 is still running on {home}.")
 
 
 async def test_our_own_aborted_move_ends_without_a_second_alarm(
@@ -70,7 +70,13 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert operator.app.screen is operator.main
         assert not left_behind(operator)
-        await operator.until_sees("· the move was called off")  # told as what was wanted
+        await operator.until(lambda: not operator.controller.runner.under_way, "the move's end")
+        await operator.until_sees(f"Aborted. web1 is still running on {home}.")
+        assert [each.text for each in operator.controller.session_events.recent][-3:] == [
+            "web1 is migrating alpha → bravo",
+            "vmferry will cancel the migration of web1",
+            "Aborted. web1 is still running on alpha.",
+        ]
         await operator.press("w")
         await operator.until_sees("you aborted the migration of web1 to bravo")
         await operator.press("escape", "t")

@@ -258,8 +258,7 @@ async def test_a_failed_move_says_how_the_vm_stands(
         await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.until_sees("the move went wrong")
-        assert operator.sees("Current state")
-        assert operator.sees("web1 is ")
+        assert operator.sees("Migration failed. web1 is still running on alpha.")
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
 

@@ -8,8 +8,12 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
+from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.errors import WorkflowFailed
+from backends.model.record import Record
+from backends.model.replace import replace
 from backends.operations.progress import Progress, Stage
+from support.cli.scene import calm
 from tui.session.events import SessionEvents
 
 VM = "web1"
@@ -109,3 +113,18 @@ async def test_an_abort_by_somebody_else_is_one(session_events: SessionEvents) -
     assert backend.world.execute(("virsh", "domjobabort", VM), "alpha").exit_status == 0
     await pass_by(session_events, backend, 60)
     assert session_events.unread
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_the_constraint_of_a_move_is_news_only_if_it_stays(session_events, is_kept) -> None:
+    world = calm().world
+    at_rest = world.cluster()
+    vm = replace(
+        at_rest.vm(VM), constraints=(Constraint("cli-prefer", VM, "bravo", ConstraintKind.PREFER),)
+    )
+    preferring = replace(at_rest, vms=tuple(vm if each.id == VM else each for each in at_rest.vms))
+    moving = replace(preferring, records=(Record(VM, "1", "ann", "", prefers="bravo"),))
+    for cluster in (at_rest, moving, preferring if is_kept else at_rest):
+        session_events.take(cluster)
+    assert [each.kind for each in session_events.recent] == ["constraint-kept"] * is_kept
+    assert session_events.log.events[0].kind == "constraint"

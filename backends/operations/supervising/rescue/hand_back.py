@@ -10,7 +10,7 @@ from backends.aio.limits import stretch
 from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, was_started
-from backends.analysis.states import standing_text
+from backends.analysis.states import standing_text, state_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
@@ -21,7 +21,7 @@ from backends.model.errors import Outdated, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.record import Record
 from backends.operations.checks.hold_release import Go, Guard, Release, examine_release, list_held
-from backends.operations.progress import Stage
+from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import TimeLimit, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import can_be_probed, has_died
@@ -61,7 +61,7 @@ def is_own_maintenance(run: Run, vm: str) -> bool:
     earlier version, or a login that may write no record, leaves only a note in the journal."""
     if (guard := find_guard(run.cluster, vm)) is not None:
         return guard.run == run.life.run or guard.is_abandoned
-    notes = [note for note in run.entry.notes if note.stage == Stage.GUARDING]
+    notes = [each for each in run.entry.notes if each.stage == Stage.GUARDING]
     return bool(notes) and not notes[-1].edits
 
 
@@ -234,18 +234,36 @@ def report_result(run: Run, intent: RescueIntent, found: VM, now: VM, removed: s
         _require_guest_survived(run, intent, found, now)
         text = _describe_place(intent, found, now)
     text += removed
+    if _was_in_time(intent, found, now):
+        text = describe_abort(now)
+        if removed:
+            run.report(note(vm, removed.removeprefix("; ")))
     if now.maintenance:
         why = "It was in maintenance mode before, and stays"
         if now.own_maintenance != intent.maintenance:
             why = "Somebody has put it into maintenance mode meanwhile, and that stays"
-        text += f". {why}: `vmferry maintenance {vm} --end`"
+        text = f"{text.removesuffix('.')}. {why}: `vmferry maintenance {vm} --end`"
     run.entry.close(f"on {now.node}")
     run.say(Stage.DONE, text)
 
 
+def _was_in_time(intent: RescueIntent, found: VM, now: VM) -> bool:
+    """Return whether this is an abort, and the guest has never left its source."""
+    has_stayed = now.node is not None and found.node == now.node == intent.source
+    return intent.kind == RescueMode.ABORT and has_stayed
+
+
+def describe_abort(vm: VM) -> str:
+    """Return the last line of an abort, for a VM that a probe has just found on its source."""
+    state = "is still running" if vm.state is VMState.RUNNING else state_text(vm)
+    if vm.missing:
+        state = "was last seen"
+    return f"Aborted. {vm.id} {state} on {vm.node}."
+
+
 def _require_guest_survived(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
     """Close the entry and raise `WorkflowFailed` if the guest was restarted or stopped."""
-    was_restarted_before = any(note.was_restarted for note in run.entry.notes)
+    was_restarted_before = any(each.was_restarted for each in run.entry.notes)
     was_restarted_since = was_started(calls(found), now)
     was_stopped = intent.source is not None and now.node is None
     if not (was_restarted_before or was_restarted_since or was_stopped):

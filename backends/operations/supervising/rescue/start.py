@@ -12,14 +12,16 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from backends.analysis.op_history import calls, was_started
 from backends.analysis.preconditions import NEEDED, Need, Workflow
+from backends.analysis.states import standing_text
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import (
     VM,
     Cluster,
 )
 from backends.model.commands import resource_commands
-from backends.model.errors import Refused, TimedOut
+from backends.model.errors import Refused, TimedOut, WorkflowFailed
 from backends.model.record import ABANDONED_AFTER_S
 from backends.model.replace import replace
 from backends.operations.progress import Stage
@@ -30,6 +32,7 @@ from backends.operations.supervising.rescue.constraints import (
 )
 from backends.operations.supervising.rescue.hand_back import (
     RELEASED_WITHIN_S,
+    describe_abort,
     find_guard,
     is_stable,
 )
@@ -169,4 +172,9 @@ async def _abort_guarded_copy(run: Run, vm: VM, source: str) -> None:
         within_s=PROBED_WITHIN_S + RELEASED_WITHIN_S,
         idle=True,
     )
-    run.say(Stage.DONE, f"{vm.id} is on {now.node}; its guest was not restarted")
+    if now.node is None or was_started(calls(vm), now):
+        raise WorkflowFailed(f"the guest of {vm.id} has ended meanwhile; {standing_text(now)}")
+    if now.node == source:
+        run.say(Stage.DONE, describe_abort(now))
+    else:
+        run.say(Stage.DONE, f"too late to abort: {vm.id} has moved live to {now.node}")

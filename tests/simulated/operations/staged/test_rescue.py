@@ -177,7 +177,7 @@ async def test_vm_stays_held_until_its_place_is_certain(backend, context, copyin
     await asyncio.wait([aborting], timeout=20)
     assert is_held_and_running(backend)
     doubts.clear()
-    assert "not restarted" in (await aborting)[-1].text
+    assert "is still running on" in (await aborting)[-1].text
 
 
 async def test_dependent_stays_held_while_a_node_awaits_its_fencing(backend, context, copying):
