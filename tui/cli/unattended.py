@@ -45,8 +45,9 @@ async def finish_under_way(
     results: list[str] = []
 
     def add_result(text: str) -> None:
-        log.info("%s", text)
-        results.append(text)
+        if text not in results:  # A quick move can report its arrival twice.
+            log.info("%s", text)
+            results.append(text)
 
     log.info("the screen is lost, so only what is under way is finished")
     if journal.commands_since(time.time() - _ARRIVES_WITHIN_S):
