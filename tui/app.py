@@ -55,7 +55,7 @@ from tui.terminal.filters import filters
 from tui.terminal.key_queue import Acted, TypedAhead
 from tui.terminal.signals import InputFailed, JobControlDriver
 from tui.terminal.throttle import RedrawLimiter
-from tui.themes import DARK, LIGHT, OURS, choose_theme
+from tui.themes import CHANGED_THEMES, DARK, OURS, choose_theme
 from tui.views.registry import VIEWS
 from widgets.bars.status import StatusLine
 from widgets.base.keymap import build_keymap
@@ -169,8 +169,8 @@ class VmferryApp(App[None]):
         self._output = DiffOutput()
         self._redraw_limiter = RedrawLimiter(self._main.show_cluster, self.set_timer)
         self._typed = TypedAhead(self, self._pass_on, (CommandPalette, HelpScreen))
-        self.register_theme(DARK)
-        self.register_theme(LIGHT)
+        for each in CHANGED_THEMES:
+            self.register_theme(each)
         self.set_reactive(App.theme, DARK.name)  # an assignment would parse all CSS once more
         self.stylesheet.set_variables(self.get_css_variables())
         if theme is not None and theme not in self.available_themes:

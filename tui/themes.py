@@ -1,16 +1,18 @@
-"""The colours: a calm dark theme and a light one."""
+"""The colours: a calm dark theme and a light one. Only migrations have a theme's accent."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from textual.theme import Theme
+from textual.theme import BUILTIN_THEMES, Theme
+
+from backends.model.replace import replace
 
 DARK = Theme(
     name="vmferry-dark",
     primary="#7aa5cc",
     secondary="#86b5a6",
-    accent="#d9b068",
+    accent="#3fe0ff",
     success="#8abd7f",
     warning="#dba85c",
     error="#dd7f76",
@@ -39,7 +41,7 @@ LIGHT = Theme(
     name="vmferry-light",
     primary="#2c6594",
     secondary="#2f7766",
-    accent="#7d560c",
+    accent="#9c00a8",
     success="#2d6a29",
     warning="#7d5208",
     error="#b03a33",
@@ -71,6 +73,8 @@ SIXTEEN_COLOURS = "ansi-dark"
 """Textual's theme that emits nothing but the terminal's own 16 colours."""
 SIXTEEN_ON_LIGHT = "ansi-light"
 """The same for a light background, where yellow cannot be read."""
+CHANGED_THEMES = (DARK, LIGHT, replace(BUILTIN_THEMES[SIXTEEN_COLOURS], accent="ansi_bright_cyan"))
+"""Those that the app has to register."""
 OURS = (DARK.name, LIGHT.name, SIXTEEN_COLOURS, SIXTEEN_ON_LIGHT)
 """Themes that were checked with every view."""
 

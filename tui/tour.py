@@ -33,7 +33,7 @@ class Caption(Static):
         height: 2;
         text-align: center;
         text-style: bold reverse;
-        color: $accent;
+        color: $warning;
     }
     """
 

@@ -112,10 +112,20 @@ class MigrationResult(Struct, frozen=True):
         return f"{self.vm} is on {self.target}: {self.figures}"
 
     @property
+    def duration(self) -> str:
+        return f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)
+
+    @property
     def figures(self) -> str:
-        duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)
         pause = "" if self.pause_ms is None else f", paused {pause_text(self.pause_ms)}"
-        return f"{duration}, {bytes_text(self.sent_bytes)}{pause}"
+        return f"{self.duration}, {bytes_text(self.sent_bytes)}{pause}"
+
+
+class Arrival(Struct, frozen=True):
+    """A live migration that has just ended well. `at`: when that was seen, in epoch seconds."""
+
+    at: float
+    result: MigrationResult | None = None
 
 
 def pause_text(pause_ms: int) -> str:

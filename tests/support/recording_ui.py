@@ -17,6 +17,7 @@ from support.waiting import until
 from tui.actions.fixes import FixAction
 from tui.actions.move import MoveAction
 from tui.dialogs.content import Confirmation, Make
+from tui.session.arrivals import ArrivalWatch
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
@@ -136,6 +137,7 @@ class Table:
             queue=self.queue,
             reboot=RebootService(self.runner),
             copies=MigrationWarnings(self.runner),
+            arrivals=ArrivalWatch(self.runner, time.time),
             session_events=session_events,
             session_history=SessionHistory(self.runner, session_events, time.time),
         )

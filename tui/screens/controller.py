@@ -14,8 +14,9 @@ from backends.model.timeline import Entry
 from tui.action import resolve_target
 from tui.actions.fixes import FixAction
 from tui.actions.move import MoveAction
-from tui.actions.registry import ACTIONS, SPECS
+from tui.actions.registry import MENU_SPECS, SPECS, make_actions
 from tui.actions.services import Services
+from tui.session.arrivals import ArrivalWatch
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
@@ -56,6 +57,7 @@ class Controller:
         )
         self.session_history = SessionHistory(runner, self.session_events, clock)
         self.migration_warnings = MigrationWarnings(runner)
+        self._arrivals = ArrivalWatch(runner, clock)
         self.doctor = doctor = DoctorService(runner, clock, self._examined)
         self.audits = AuditService(runner, last_report=lambda: doctor.report)
         runner.last_findings = lambda: (doctor.report, self.audits.audit)
@@ -71,6 +73,7 @@ class Controller:
             queue=queue,
             reboot=self.reboot,
             copies=self.migration_warnings,
+            arrivals=self._arrivals,
             session_history=self.session_history,
             session_events=self.session_events,
         )
@@ -102,7 +105,7 @@ class Controller:
             open_logs=open_logs,
             clock=clock,
         )
-        self.actions = {spec.name: make(given) for spec, make in ACTIONS}
+        self.actions = make_actions(given)
         self.views = {view.NAME: view(given) for view in VIEWS}
 
     @property
@@ -121,7 +124,8 @@ class Controller:
 
     def begin(self, name: str, chosen: Selection) -> None:
         """Start an action, unless it would change the cluster and the screen shows the past."""
-        if SPECS[name].changes and self.runner.backend.cluster.history_position is not None:
+        is_past = self.runner.backend.cluster.history_position is not None
+        if is_past and MENU_SPECS[name].changes:
             self.runner.warn("You are viewing the past. Press Esc to return to the present first.")
         else:
             self.actions[name].begin(chosen)
@@ -139,6 +143,7 @@ class Controller:
         """Take a new state of the cluster."""
         self.session_events.take(cluster, only_numbers=only_numbers)
         self.session_events.note(self.migration_warnings.follow(cluster))
+        self._arrivals.follow(cluster)
         self.doctor.follow_configuration(cluster)
         self.health_monitor.follow(cluster)
         self.audits.follow()

@@ -41,7 +41,7 @@ from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor, runner
 from tui.session.guests import ADDRESS
 from tui.session.logs import LogSubject
-from tui.session.tasks import TaskList, memory_chart
+from tui.session.tasks import TaskList
 from tui.ui import ScreenInterface
 from tui.views.base import SelectionChanged, Tab
 from tui.views.board import BoardView
@@ -228,15 +228,12 @@ class MainScreen(StackedScreen[None]):
     def _draw_tasks(self, cluster: Cluster) -> None:
         controller = self.controller
         assessment, events = controller.health_monitor.assessment, controller.session_events.recent
-        panel, vm = self.query_one(TaskPanel), self.selection.vm
-        samples = None if self.details_open else self.query_one(Details).memory_left(vm)
-        lines = panel.room - bool(samples)
-        tasks = self._task_list.current(cluster, assessment, controller.queue.state, lines)
-        if samples:
-            below = next((place for place, task in enumerate(tasks, 1) if task.vm == vm), 0)
-            tasks.insert(below, memory_chart(samples, self.size.width // 3))
-        panel.show(tasks)
-        if controller.power.time_left_s is not None and self._countdown is None:
+        panel = self.query_one(TaskPanel)
+        tasks = self._task_list.current(cluster, assessment, controller.queue.state, panel.room)
+        has_cards = self.switcher.current_name == BoardView.NAME and assessment.health.power is None
+        panel.show(tasks, self.board.free_lines if has_cards else 0)
+        is_timed = controller.power.time_left_s is not None or bool(assessment.arrivals)
+        if is_timed and self._countdown is None:
             self._countdown = self.set_timer(1, self._count_down)
         self.query_one(MessageLine).news = (
             event_line(headline(events, cluster.taken_at), cluster.taken_at)
@@ -245,7 +242,7 @@ class MainScreen(StackedScreen[None]):
         )
 
     def _count_down(self) -> None:
-        """Draw a deadline again. A cluster whose nodes are off has no new states."""
+        """Draw what changes with time alone. A cluster whose nodes are off has no new states."""
         self._countdown = None
         self._draw()
 
@@ -288,12 +285,7 @@ class MainScreen(StackedScreen[None]):
     def _selection_changed(self) -> None:
         self.refresh_bindings()  # draws the keys
         self._draw_situation(keys=False)
-        self.call_after_refresh(self._draw_selected)  # the cursor moves first
-
-    def _draw_selected(self) -> None:
-        if self.is_current and self.cluster.migrations:
-            self._draw_tasks(self.cluster)
-        self._draw_details()
+        self.call_after_refresh(self._draw_details)  # the cursor moves first
 
     def _draw_details(self) -> None:
         if self.details_open and self.is_current:
@@ -407,6 +399,10 @@ class MainScreen(StackedScreen[None]):
         await self.switcher.mount_view(name)
         self.controller.views[name].came_from = None
         self._turn_to(name)
+
+    async def action_visit(self, name: str) -> None:
+        """Open a view from which Esc returns to the current one."""
+        await self._visit(name, lambda: None)
 
     async def action_page(self, step: int) -> None:
         await self.action_view(self.switcher.neighbour(step).NAME)

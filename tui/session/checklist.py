@@ -42,7 +42,7 @@ def with_queue(vms: Sequence[Item], queue: QueueState | None) -> list[Item]:
 
 def list_vms(vms: Sequence[Item], migrations: Mapping[str, Task], lines: int) -> list[Task]:
     """Return at most so many lines. A VM that migrates keeps the bar and keys of its migration."""
-    troubled = {vm for vm, task in migrations.items() if task.title[1] is not Tone.BUSY}
+    troubled = {vm for vm, task in migrations.items() if task.is_in_trouble}
     if len(vms) > lines:
         vms = sorted(vms, key=lambda vm: vm.name not in troubled)
     shown, more = fit(vms, lines)

@@ -18,6 +18,7 @@ from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.model.timeline import down_at
+from tui.session.arrivals import ArrivalWatch
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.facts import find_causes, has_delays
@@ -46,6 +47,7 @@ class HealthMonitor:
         queue: QueueService,
         reboot: RebootService,
         copies: MigrationWarnings,
+        arrivals: ArrivalWatch,
         session_events: SessionEvents,
         session_history: SessionHistory,
         monotonic: Callable[[], float] = time.monotonic,
@@ -55,6 +57,7 @@ class HealthMonitor:
         self._queue = queue
         self._reboot = reboot
         self._copies = copies
+        self._arrivals = arrivals
         self._session_events = session_events
         self._session_history = session_history
         self._down_since: tuple[object, Mapping[str, float]] = (None, {})
@@ -112,6 +115,7 @@ class HealthMonitor:
             {**self._session_events.read_restarts, **restarted},
             known.rebooting,
             addresses,
+            self._arrivals.recent,
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment

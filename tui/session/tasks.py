@@ -11,7 +11,7 @@ from backends.analysis.preconditions import unprotected
 from backends.model.checklist import Item, Status, count_done
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
-from backends.model.text import duration_text, percent_text, rate_text, some_of
+from backends.model.text import duration_text, some_of
 from backends.operations.checklist.tracking import Checklist
 from backends.operations.workflows.reboot.boot_id import BOOTS_WITHIN_S
 from backends.operations.workflows.reboot.journal import name_with_verb
@@ -19,13 +19,13 @@ from tui.session.checklist import list_nodes, list_output, list_vms, with_queue
 from tui.session.power import PowerService
 from tui.session.reboot import RebootService, RebootState
 from tui.session.runner import ActionRunner, RunningAction
+from widgets.bars.migration import MigrationView, Sample
 from widgets.bars.tasks import Task
 from widgets.base.lines import Span
 from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
-from widgets.base.text import sparkline
-from widgets.board.cards import time_left_s
-from widgets.details.chart import Samples
 
+_SAMPLE_S = 0.8
+_KEPT_SAMPLES = 120
 _FEWEST_LINES = 2
 """Of a checklist: what is running, and the count of the others."""
 
@@ -39,6 +39,7 @@ class TaskList:
         self._runner = runner
         self._reboot = reboot
         self._gone_since: dict[str, float] = {}
+        self._samples: dict[str, tuple[Sample, ...]] = {}
 
     def current(
         self, cluster: Cluster, assessment: Assessment, queue: QueueState | None, lines: int
@@ -56,14 +57,20 @@ class TaskList:
             and (action.whole_node or len(checklist.vms) > 1)
         }
         vms = with_queue([vm for each in checklists.values() for vm in each.vms], queue)
+        self._samples = {
+            each.vm: _add_sample(self._samples.get(each.vm, ()), each, cluster.taken_at)
+            for each in cluster.migrations
+        }
         migrations = {
-            vm.id: _migration(cluster, vm, migration, assessment.forecasts.get(vm.id))
+            vm.id: _describe_migration(
+                cluster, vm, migration, assessment.forecasts.get(vm.id), self._samples[vm.id]
+            )
             for migration in cluster.migrations
             if (vm := cluster.vm(migration.vm)) is not None
         }
         listed = {vm.name for vm in vms}
         others = [task for vm, task in migrations.items() if vm not in listed]
-        others.sort(key=lambda task: task.title[1] is Tone.BUSY)
+        others.sort(key=lambda task: not task.is_in_trouble)
 
         state = self._reboot.state(cluster)
         reboot = self._reboot.action if state is not None else None
@@ -221,41 +228,36 @@ def _queue(queue: QueueState, vms: Sequence[Item], migrating: list[str]) -> Task
     return Task(("◷ Queue", Tone.BUSY), tuple(facts), (*_list_queue_keys(queue), ("z", "Stop")))
 
 
-def _migration(cluster: Cluster, vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
-    tone = Tone.BUSY
+def _add_sample(samples: tuple[Sample, ...], migration: Migration, at: float) -> tuple[Sample, ...]:
+    """Return the recent figures of a copy with the current ones, about one sample a second."""
+    if migration.phase is not Phase.COPYING or migration.percent is None:
+        return samples
+    if samples and at - samples[-1].at < _SAMPLE_S:
+        return samples
+    rates = migration.rate_bytes_per_s, migration.dirty_rate_bytes_per_s
+    return (*samples[1 - _KEPT_SAMPLES :], Sample(at, migration.unsent_bytes, *rates))
+
+
+def _describe_migration(
+    cluster: Cluster,
+    vm: VM,
+    migration: Migration,
+    forecast: Forecast | None,
+    samples: tuple[Sample, ...],
+) -> Task:
+    tone = Tone.MOVING
     keys = [("a", "Abort")] if unprotected(cluster, vm) is None else []
-    facts: list[Span] = [(percent_text(migration.percent), Tone.STRONG)]
-    if migration.phase is not Phase.COPYING or migration.preparation:
-        facts = [(migration.activity, Tone.TEXT)]
-    elif forecast is not None and forecast.bad:
+    warnings: list[Span] = []
+    if forecast is not None and forecast.bad:
         _, word, tone = FORECAST_MARKS[forecast.kind]
         if (left_s := reboots_in_s(vm, migration)) is not None:
             word, tone = f"{word}, REBOOT in {duration_text(left_s)}", Tone.BAD
-        facts.append((word, tone))
-        if migration.pass_bytes:
-            facts[0] = (f"pass {migration.iteration}", Tone.STRONG)
+        warnings.append((word, tone))
         keys.insert(0, ("D", "Force"))
-    elif migration.percent is None:
-        facts = [(migration.activity, Tone.TEXT)]
-    else:
-        facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
-        rest_s, is_of_pass = time_left_s(migration, forecast)
-        if rest_s is not None:
-            more_than = ">" if is_of_pass else ""  # Further passes may follow.
-            facts.append((f"{more_than}{duration_text(rest_s)} left", Tone.TEXT))
     if migration.throttle_percent:
-        facts.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
+        warnings.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
     if vm.maintenance:
-        facts.append((GUARDED.word, GUARDED.tone))
+        warnings.append((GUARDED.word, GUARDED.tone))
     title = (f"➜ {vm.id} → {migration.target or '?'}", tone)
-    return Task(title, tuple(facts), tuple(keys), migration.percent or 0.0, vm.id)
-
-
-def memory_chart(samples: Samples, width: int) -> Task:
-    """A line below the selected migration, if that has stalled."""
-    chart = (sparkline(samples.columns(width), width), Tone.BUSY)
-    return Task(
-        ("  memory left", Tone.MUTED),
-        (chart, (f"in the last {duration_text(samples.span_s)}", Tone.MUTED)),
-        (("i", "Details"),),
-    )
+    view = MigrationView(migration, forecast, samples, tuple(warnings))
+    return Task(title, keys=tuple(keys), migration=view, vm=vm.id)

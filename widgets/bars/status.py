@@ -233,19 +233,19 @@ class StatusLine(Widget):
 
     def _marks(self) -> Iterator[Content]:
         if self.marked:
-            yield Content.styled(f"◉ {self.marked} marked", "$accent")
+            yield Content.styled(f"◉ {self.marked} marked", "$warning")
         if self.filters:
             text = cut(escape_control("  ".join(self.filters)), _LONGEST_FILTER)
             if self.found_nothing:
                 yield Content.styled(f"{text}: nothing found", "bold $warning")
             else:
-                yield Content.styled(text, "bold $accent")
+                yield Content.styled(text, "bold $warning")
         if self.paused_since is not None:
             yield Content.styled("‖ PAUSED", "bold $warning")
         if self.mouse_released:
             yield Content.styled("mouse released", "$warning")
         if self.read_only:
-            yield Content.styled("read-only", "$accent")
+            yield Content.styled("read-only", "$warning")
 
     def _more_lines(self) -> Iterator[Content]:
         if self.other_cib is not None:

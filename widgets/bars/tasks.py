@@ -1,4 +1,4 @@
-"""What is running, a line each, and below it the newest event. In sight in every view."""
+"""What is running, and below it the newest event. In sight in every view."""
 
 from __future__ import annotations
 
@@ -12,11 +12,19 @@ from textual.style import Style
 from textual.widget import Widget
 
 from backends.model.keys import own_key
+from backends.model.replace import replace
+from widgets.bars.migration import (
+    LINES_IN_TROUBLE,
+    TALLEST,
+    MigrationView,
+    draw_bar,
+    lay_out_migration,
+    summarize,
+)
 from widgets.base.content import styled
 from widgets.base.keymap import bound_key
 from widgets.base.lines import Span
 from widgets.base.marks import Tone
-from widgets.base.text import gauge_parts
 
 _NARROWEST_BAR, _WIDEST_BAR = 10, 60
 _FACTS_CELLS = 36
@@ -29,8 +37,38 @@ class Task(Struct, frozen=True):
     title: Span
     facts: tuple[Span, ...] = ()
     keys: tuple[tuple[str, str], ...] = ()
-    percent: float | None = None
+    migration: MigrationView | None = None
     vm: str | None = None
+    height: int = 1
+    """Only a migration can take more than one line."""
+
+    @property
+    def is_in_trouble(self) -> bool:
+        return self.migration is not None and self.migration.is_in_trouble
+
+
+def share_lines(tasks: Sequence[Task], room: int, free_lines: int) -> list[Task]:
+    """Return the tasks that fit, with their heights.
+
+    They may hide cards to get `room` lines, which is a line for each and a few for a migration in
+    trouble. Beyond that, migrations grow evenly into the `free_lines` below the cards.
+    """
+    most = max(room, free_lines)
+    if len(tasks) > most:
+        more = Task((f"  and {len(tasks) - most + 1} more", Tone.MUTED), keys=(("2", "List"),))
+        return [*tasks[: most - 1], more]
+    migrations = sum(task.migration is not None for task in tasks)
+    share = (free_lines - len(tasks)) // max(1, migrations)
+    usual = max(1, min(TALLEST, 1 + share))
+    left = most - len(tasks) - migrations * (usual - 1)
+    shared = []
+    for task in tasks:
+        height = 1 if task.migration is None else usual
+        if task.is_in_trouble and 0 < LINES_IN_TROUBLE - height <= left:
+            left -= LINES_IN_TROUBLE - height
+            height = LINES_IN_TROUBLE
+        shared.append(replace(task, height=height))
+    return shared
 
 
 class TaskPanel(Widget):
@@ -47,49 +85,61 @@ class TaskPanel(Widget):
 
     @property
     def room(self) -> int:
-        """Return how many lines it may take: a third of the screen."""
+        """Return how many lines it may take even if they hide cards: a third of the screen."""
         return max(3, self.app.size.height // 3)
 
-    def show(self, tasks: Sequence[Task]) -> None:
+    def show(self, tasks: Sequence[Task], free_lines: int = 0) -> None:
         """Draw as many of these as there is room for."""
-        room = self.room
-        if len(tasks) > room:
-            more = Task((f"  and {len(tasks) - room + 1} more", Tone.MUTED), keys=(("2", "List"),))
-            tasks = (*tasks[: room - 1], more)
-        if len(tasks) != len(self.tasks):
-            self.display, self.styles.height = bool(tasks), len(tasks)
+        tasks = share_lines(tasks, self.room, free_lines)
+        height = sum(task.height for task in tasks)
+        if height != sum(task.height for task in self.tasks):
+            self.display, self.styles.height = bool(tasks), height
         self.tasks = tuple(tasks)
 
     def render(self) -> Content:
-        titles = [styled(*task.title).cell_length for task in self.tasks if task.vm is not None]
-        width = self.content_size.width
-        title_cells = min(max(titles, default=0), width // 2)
-        return Content("\n").join(_line(task, width, title_cells) for task in self.tasks)
+        return Content("\n").join(lay_out_tasks(self.tasks, self.content_size.width))
 
     async def on_click(self, event: Click) -> None:
-        if event.y < len(self.tasks) and (vm := self.tasks[event.y].vm) is not None:
+        vms = [task.vm for task in self.tasks for _ in range(task.height)]
+        if event.y < len(vms) and (vm := vms[event.y]) is not None:
             await self.run_action(f"screen.go_to_vm({vm!r})")
         if key := event.style.meta.get("key"):
             self.app.simulate_key(bound_key(key))
 
 
-def _line(task: Task, width: int, title_cells: int) -> Content:
-    keys = Content("").join(
+def lay_out_tasks(tasks: Sequence[Task], width: int) -> list[Content]:
+    titles = [styled(*task.title).cell_length for task in tasks if task.vm is not None]
+    title_cells = min(max(titles, default=0), width // 2)
+    lines = []
+    for task in tasks:
+        keys = _draw_keys(task.keys)
+        if task.migration is not None and task.height > 1:
+            lines += lay_out_migration(task.migration, task.title[1], keys, width, task.height)
+        else:
+            lines.append(_draw_line(task, keys, width, title_cells))
+    return lines
+
+
+def _draw_keys(keys: Sequence[tuple[str, str]]) -> Content:
+    return Content("").join(
         Content.assemble("  ", (own_key(key), "bold $primary"), f" {label}").stylize(
             Style.from_meta({"key": key})
         )
-        for key, label in task.keys
+        for key, label in keys
     )
+
+
+def _draw_line(task: Task, keys: Content, width: int, title_cells: int) -> Content:
     title, room = styled(*task.title).stylize("bold"), max(1, width - keys.cell_length)
-    facts = Content("").join(styled(f"  {text}", tone) for text, tone in task.facts)
+    spans = task.facts if task.migration is None else summarize(task.migration)
+    facts = Content("").join(styled(f"  {text}", tone) for text, tone in spans)
     if task.vm is not None:
         title = title.truncate(title_cells, ellipsis=True, pad=True)
-    if task.percent is not None:
+    if task.migration is not None:
         cells = room - title_cells - max(_FACTS_CELLS, facts.cell_length) - 2
-        filled, empty = gauge_parts(task.percent, max(_NARROWEST_BAR, min(_WIDEST_BAR, cells)))
-        title = Content.assemble(
-            title, "  ", styled(filled, task.title[1]), styled(empty, Tone.FAINT)
-        )
+        cells = max(_NARROWEST_BAR, min(_WIDEST_BAR, cells))
+        bar = draw_bar(task.migration.migration.percent, cells, task.title[1])
+        title = Content.assemble(title, "  ", bar)
     return (title + facts).truncate(room, ellipsis=True, pad=True) + keys
 
 

@@ -23,6 +23,8 @@ STYLES = {
     Tone.ACCENT: "$primary",
     Tone.OK: "$success",
     Tone.BUSY: "$primary",
+    Tone.MOVING: "$accent",
+    Tone.TREND: "$primary 70%",
     Tone.WARN: "$warning",
     Tone.BAD: "$error",
 }

@@ -15,7 +15,7 @@ from backends.analysis.health.problems import Grade, Health, Problem
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.forecast import ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
-from backends.analysis.states import is_down
+from backends.analysis.states import is_down, is_guarded_after_migration
 from backends.model.cluster import VM, NodeState, VMState
 from backends.model.findings import State
 from backends.model.plan import Verdict, VerdictKind
@@ -31,6 +31,8 @@ class Tone(StrEnum):
     ACCENT = "accent"
     OK = "ok"
     BUSY = "busy"
+    MOVING = "moving"
+    """The brightest colour. Only migrations have it."""
     TREND = "trend"
     WARN = "warn"
     BAD = "bad"
@@ -64,7 +66,7 @@ VM_MARKS = {
     VMState.PAUSED: Mark("◫", "paused", Tone.WARN),
     VMState.STARTING: Mark("△", "starting", Tone.BUSY),
     VMState.STOPPING: Mark("▽", "stopping", Tone.BUSY),
-    VMState.MIGRATING: Mark("➜", "migrating", Tone.BUSY),
+    VMState.MIGRATING: Mark("➜", "migrating", Tone.MOVING),
     VMState.STOPPED: Mark("○", "stopped", Tone.MUTED),
     VMState.FAILED: Mark("✖", "failed", Tone.BAD),
     VMState.BLOCKED: Mark("■", "blocked", Tone.BAD),
@@ -80,6 +82,8 @@ STALE_GLYPH = "◌"
 """Replaces the state's own glyph where the state is only the last known one."""
 
 ARRIVING_GLYPH = "⇠"
+ARRIVED = Mark("✔", "arrived", Tone.OK)
+"""A VM whose live migration has just ended well."""
 
 VERDICT_MARKS = {
     VerdictKind.LIVE: Mark("✔", "LIVE", Tone.OK),
@@ -174,6 +178,8 @@ def state_mark(vm: VM) -> Mark:
     """What libvirt sees wins over what Pacemaker has recorded."""
     if vm.found_on:
         return Mark(DOWN.glyph, sighting_text(vm), Tone.BAD)
+    if is_guarded_after_migration(vm):
+        return GUARDED
     return DOWN if is_down(vm) else VM_MARKS[vm.state]
 
 

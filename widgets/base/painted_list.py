@@ -31,6 +31,7 @@ class PaintedList(ScrollView, can_focus=True):
         & > .list--accent { color: $text-primary; text-style: bold; }
         & > .list--ok { color: $text-success; }
         & > .list--busy, & > .list--trend { color: $text-primary; }
+        & > .list--moving { color: $accent; }
         & > .list--warn { color: $text-warning; }
         & > .list--bad { color: $text-error; text-style: bold; }
 

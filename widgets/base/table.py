@@ -50,6 +50,7 @@ class KeyedTable(DataTable[Text]):
         & > .keyed-table--strong { text-style: bold; }
         & > .keyed-table--muted, & > .keyed-table--faint { color: $foreground 76%; }
         & > .keyed-table--accent, & > .keyed-table--busy { color: $primary; }
+        & > .keyed-table--moving { color: $accent; }
         & > .keyed-table--ok { color: $success; }
         & > .keyed-table--warn { color: $warning; }
         & > .keyed-table--bad { color: $error; }

@@ -122,6 +122,12 @@ def gauge_parts(percent: float | None, width: int) -> tuple[str, str]:
     return filled, "─" * (width - full - half)
 
 
+def bar_parts(percent: float | None, width: int) -> tuple[str, str]:
+    """A solid bar of `width` cells as its filled and its empty part. Only migrations have one."""
+    cells = int(max(0.0, min(100.0, percent or 0.0)) / 100 * width)
+    return "▇" * cells, "▁" * (width - cells)
+
+
 def gauge(percent: float | None) -> str:
     """A gauge in one cell."""
     if percent is None:

@@ -78,6 +78,11 @@ class Board(ScrollView, can_focus=True):
         self.count_covered_lines: Callable[[], int] = lambda: 0
         """Returns how many of the board's lines are taken by tasks and notices for now."""
 
+    @property
+    def free_lines(self) -> int:
+        """The lines that tasks can take without hiding a card."""
+        return self._model.free_lines
+
     # Called by the app
 
     def show(self, cluster: Cluster, assessment: Assessment | None = None) -> None:

@@ -8,6 +8,7 @@ from rich.cells import cell_len
 
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.model.cluster import VM, Migration, UnmanagedDomain, VMState
+from backends.model.migration import Arrival, pause_text
 from backends.model.replace import replace
 from backends.model.text import (
     UNKNOWN,
@@ -21,6 +22,7 @@ from backends.model.text import (
 )
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import (
+    ARRIVED,
     ARRIVING_GLYPH,
     FORECAST_MARKS,
     GUARDED,
@@ -33,7 +35,7 @@ from widgets.base.marks import (
     load_tone,
     state_mark,
 )
-from widgets.base.text import gauge, gauge_parts
+from widgets.base.text import bar_parts, gauge, gauge_parts
 from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card
 
@@ -77,6 +79,8 @@ def paint_card(
         edge = ("◉" if lines == 1 else "▌", Tone.ACCENT)
     end: Span = ("│", Tone.FAINT) if divided else (" ", Tone.TEXT)
     inner = width - 2 - spare
+    if _has_just_arrived(card):
+        ground = Background.LIVE
     if card.migration is not None:
         texts = _lay_out_migrating(card, card.migration, inner, lines)
     else:
@@ -134,11 +138,46 @@ def _lay_out_resting(card: Card, width: int, lines: int, marked: bool) -> list[_
         is_doubted = card.stale and card.vm.state is not VMState.UNKNOWN
         state = (f" {mark.word}?" if is_doubted else f" {mark.word}", tone)
 
+    if card.arrival is not None and _has_just_arrived(card):
+        return _lay_out_arrived(card.arrival, title, width, lines)
     if lines == 1:
         return [(title, _complete_single_line(card, title, signs, state, width))]
     if marked:
         signs.append((" ◉", Tone.ACCENT))
     return [(title, signs), _lay_out_second_line(card, state, width)]
+
+
+def _has_just_arrived(card: Card) -> bool:
+    """Return whether the card marks an arrival. Anything that has happened since matters more."""
+    is_running = card.vm.state is VMState.RUNNING and not card.stale
+    has_news = card.migration is not None or card.restarted_at is not None
+    return card.arrival is not None and is_running and not has_news
+
+
+def _lay_out_arrived(arrival: Arrival, title: list[Span], width: int, lines: int) -> list[_Spans]:
+    """Return the lines of a VM that has just arrived, with the duration and the downtime."""
+    title = [(f"{ARRIVED.glyph} ", ARRIVED.tone), *title[1:]]
+    word = f" {ARRIVED.word}"
+    wordings = []
+    if (result := arrival.result) is not None and result.pause_ms is not None:
+        took, pause = result.duration, pause_text(result.pause_ms)
+        wordings = [f" {took}, downtime {pause}", f" {took}, {pause} down", f" {took}, {pause}"]
+        wordings += [f" {took.replace(' ', '')} {pause.replace(' ', '')}", f" {pause}"]
+    elif result is not None:
+        wordings = [f" in {result.duration}"]
+    beside_name = width - _count_cells(title)
+    if lines == 1:
+        return [(title, [(_choose_fitting([*wordings, word], beside_name), Tone.STRONG)])]
+    figures = _choose_fitting(wordings or [" by live migration", " live"], width - 1)
+    return [
+        (title, [(_choose_fitting([word], beside_name), ARRIVED.tone)]),
+        ([(" ", Tone.TEXT), (figures, Tone.STRONG)], []),
+    ]
+
+
+def _choose_fitting(texts: Sequence[str], room: int) -> str:
+    """Return the first text that fits into so many cells, or else an empty one."""
+    return next((text for text in texts if cell_len(text) <= room), "")
 
 
 def _choose_badges(card: Card, title: Sequence[Span], width: int, lines: int) -> list[Span]:
@@ -172,7 +211,7 @@ def _complete_single_line(
         return [*signs, (f" {_REBOOTED if fits else REBOOTED.glyph}", REBOOTED.tone)]
 
     percent = card.vm.cpu_percent
-    load = [(f" {gauge(percent)}", load_tone(percent))]
+    load = [(f" {gauge(percent)}", _choose_load_tone(percent))]
     if width >= _WITH_PERCENT:
         load.append((percent_text(percent), Tone.MUTED))
     if _count_cells(load) > room:
@@ -208,7 +247,7 @@ def _describe_size(vm: VM, width: int, room: int) -> str:
     if width >= _WHOLE_UNIT:
         texts.append(bytes_text(vm.memory_bytes))
     texts.append(bytes_short(vm.memory_bytes))
-    return next((text for text in texts if cell_len(text) <= room), "")
+    return _choose_fitting(texts, room)
 
 
 def _show_queued_move(target: str, title: Sequence[Span], width: int) -> Span:
@@ -221,17 +260,23 @@ def _show_queued_move(target: str, title: Sequence[Span], width: int) -> Span:
 
 def _show_load(percent: float | None, width: int) -> list[Span]:
     """Return the CPU load as a number, with a bar on a wide card and a glyph on a narrow one."""
-    number = (percent_text(percent), Tone.TEXT if percent is not None else Tone.MUTED)
+    number = (percent_text(percent), Tone.MUTED)
     if width < _WIDE - 2:
-        return [(f" {gauge(percent)}", load_tone(percent)), number]
+        return [(f" {gauge(percent)}", _choose_load_tone(percent)), number]
     filled, empty = gauge_parts(percent, min(16, width - 24))
     return [
         (" ", Tone.TEXT),
-        (filled, load_tone(percent)),
+        (filled, _choose_load_tone(percent)),
         (empty, Tone.FAINT),
         (" ", Tone.TEXT),
         number,
     ]
+
+
+def _choose_load_tone(percent: float | None) -> Tone:
+    """An ordinary load is dim, so that migrations stand out."""
+    tone = load_tone(percent)
+    return Tone.TREND if tone is Tone.OK else tone
 
 
 def _lay_out_migrating(card: Card, migration: Migration, width: int, lines: int) -> list[_Spans]:
@@ -245,14 +290,14 @@ def _lay_out_migrating(card: Card, migration: Migration, width: int, lines: int)
         ((migration.source if card.arriving else migration.target) or "?", mark.tone),
     ]
     digits = percent_text(percent)
-    number: list[Span] = [(f" {digits if width >= _WITH_PERCENT else digits.strip()}", Tone.STRONG)]
+    number: list[Span] = [(f" {digits if width >= _WITH_PERCENT else digits.strip()}", mark.tone)]
     if signs := _list_migration_signs(card, migration):
         if lines == 2:
             return [(title, number), _lay_out_sign_line(signs, migration, card.forecast, width)]
         return [(title, _choose_fitting_sign(signs, number, title, width))]
     if lines == 1:
         room = width - _count_cells(title) - _count_cells(number)
-        filled, empty = gauge_parts(percent, 5 if room >= 6 else 0)  # where to is told first
+        filled, empty = bar_parts(percent, 5 if room >= 6 else 0)  # where to is told first
         gap = " " if filled or empty else ""
         return [(title, [(f"{gap}{filled}", mark.tone), (empty, Tone.FAINT), *number])]
     if percent is None or percent >= 100:
@@ -260,7 +305,7 @@ def _lay_out_migrating(card: Card, migration: Migration, width: int, lines: int)
         return [(title, number), (left, [])]
     numbers = _show_progress(migration, card.forecast, width - 2 - _SHORTEST_BAR)
     room = width - 2 - _count_cells(numbers)
-    filled, empty = gauge_parts(percent, min(32, room))
+    filled, empty = bar_parts(percent, min(32, room))
     left = [("  ", Tone.TEXT), (filled, mark.tone), (empty, Tone.FAINT)]
     return [(title, number), (left, numbers)]
 
@@ -316,10 +361,11 @@ def _show_progress(migration: Migration, forecast: Forecast | None, room: int) -
     """Return the rate and the time left, as far as there is room. A timeout that threatens takes
     the place of the rate."""
     rate, deadline_s = migration.rate_bytes_per_s, migration.deadline_s
-    left_s, is_rough = time_left_s(migration, forecast)
+    time_left = forecast.time_left if forecast is not None else None
     tone = Tone.BAD if forecast is not None and forecast.bad else Tone.TEXT
-    time = f" {'~' * is_rough}{duration_text(left_s)}"
-    left: list[Span] = [] if left_s is None else [(f"{time} left", tone)]
+    time = f" {time_left.short}" if time_left is not None else ""
+    left: list[Span] = [(f"{time} left", tone)] if time else []
+    left_s = time_left.least_s if time_left is not None else None
     ways: list[list[Span]] = []
     if deadline_s is not None and left_s is not None and deadline_s < _CLOSE * left_s:
         timeout = (f" timeout {duration_text(deadline_s)}", Tone.WARN)
@@ -327,18 +373,9 @@ def _show_progress(migration: Migration, forecast: Forecast | None, room: int) -
     elif rate is not None:
         dot = " ·" if left else ""
         ways = [[(f" {text(rate)}{dot}", Tone.MUTED), *left] for text in (rate_text, rate_short)]
+        ways = [way for way in ways if _count_cells(way) <= room - _SHORTEST_BAR]  # a longer bar
     ways += [left, [(time, tone)] if left else []]
     return next((way for way in ways if _count_cells(way) <= room), [])
-
-
-def time_left_s(migration: Migration, forecast: Forecast | None) -> tuple[float | None, bool]:
-    """Return the seconds until a copy ends, and whether they are only those of its current pass:
-    how many passes will follow is not known at first."""
-    if forecast is not None and (forecast.bad or forecast.eta_s is not None):
-        return forecast.eta_s, False
-    if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
-        return None, False
-    return migration.remaining_bytes / migration.rate_bytes_per_s, True
 
 
 def _choose_name_tone(card: Card) -> Tone:

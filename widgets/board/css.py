@@ -21,7 +21,8 @@ Board {
     & > .board--accent { color: $text-primary; text-style: bold; }
     & > .board--ok { color: $text-success; }
     & > .board--busy { color: $text-primary; }
-    & > .board--trend { color: $text-primary 55%; }
+    & > .board--moving { color: $accent; }
+    & > .board--trend { color: $text-primary 45%; }
     & > .board--warn { color: $text-warning; }
     & > .board--bad { color: $text-error; text-style: bold; }
 
@@ -41,7 +42,7 @@ Board {
     &:ansi {
         & > .board--muted { color: ansi_default; text-style: dim; }
         & > .board--faint { color: ansi_bright_black; text-style: dim; }
-        & > .board--trend { color: ansi_blue; }
+        & > .board--trend { color: ansi_blue; text-style: dim; }
         & > .board--on-cursor { background: ansi_blue; color: ansi_bright_white; }
         & > .board--on-cursor-blurred { background: ansi_bright_black; color: ansi_black; }
         & > .board--on-marked { background: ansi_default; }

@@ -37,6 +37,8 @@ from widgets.board.targets import DropVerdict
 _ROUND = "╭─╮├┤│╰╯"
 _HEAVY = "┏━┓┠┨┃┗┛"
 _SHORTEST_BAR = 3
+_WITH_SIZES = 20
+"""Cells from which the memory bar has its sizes beside it."""
 _WITH_CPU = 18
 """Cells from which a verdict has the CPU load beside the memory."""
 
@@ -179,7 +181,7 @@ def _summary(header: Header, width: int) -> Iterator[_Spans]:
     """What a row says of its node, and of VMs whose cards it may hide."""
     column, node = header.column, header.node
     memory = percent_of(node.memory_used_bytes, node.memory_bytes)
-    for name, percent in (("cpu", node.cpu_percent), ("mem", memory)) * column.numbers_known:
+    for name, percent in (("mem", memory), ("cpu", node.cpu_percent)) * column.numbers_known:
         left, right = _gauge(name, percent, percent_text(percent), "", width // 5)
         yield [*left, *right], []
     if (state := _state(header)) != [NODE_MARKS[NodeState.ONLINE][1:]]:
@@ -280,11 +282,8 @@ def _load(header: Header, width: int, lines: int) -> list[_Spans]:
     if not column.numbers_known:
         return [state]
     spark = "" if lines > 3 else " " + sparkline(history, min(12, max(4, width // 4)))
-    rows = [
-        state,
-        _gauge("cpu", node.cpu_percent, percent_text(node.cpu_percent), spark, width),
-        _memory(node, width),
-    ]
+    cpu = _gauge("cpu", node.cpu_percent, percent_text(node.cpu_percent), spark, width)
+    rows = [state, _memory(node, width), cpu]
     if column.trouble:
         rows.append(([(column.trouble, Tone.WARN)], []))
     else:
@@ -307,7 +306,9 @@ def _memory(node: Node, width: int) -> _Spans:
     used, total = node.memory_used_bytes, node.memory_bytes
     percent = 100 * used / total if used is not None and total else None
     number = f"{bytes_text(used)} / {bytes_text(total)}"
-    if used is not None and total is not None:
+    if width < _WITH_SIZES:
+        number = percent_text(percent)  # The bar matters more than the sizes.
+    elif used is not None and total is not None:
         used_value, _, used_unit = bytes_text(used).partition(" ")
         if used_unit == bytes_text(total).partition(" ")[2]:
             number = f"{used_value}/{bytes_text(total)}"

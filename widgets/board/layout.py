@@ -182,8 +182,7 @@ def cover(layout: Layout, view: Size, lines: int) -> tuple[Layout, Size]:
     was_partial, view = is_partial(layout, view), view - Size(0, lines)
     if lines and layout.bands and not layout.has_rows:
         *upper, last = layout.bands
-        body = measure_body(max(layout.counts[last.first :]), layout.pitch, layout.lanes)
-        height = max(layout.head_height + body + 1, last.height - lines)
+        height = max(_measure_last_band(layout), last.height - lines)
         lower = (each._replace(height=height) for each in layout.columns[last.first :])
         layout = replace(
             layout,
@@ -192,6 +191,19 @@ def cover(layout: Layout, view: Size, lines: int) -> tuple[Layout, Size]:
             height=last.top + height,
         )
     return layout, view - Size(0, is_partial(layout, view) and not was_partial)
+
+
+def count_free_lines(layout: Layout, view: Size) -> int:
+    """Return how many lines `cover` can take without hiding a card."""
+    if layout.has_rows or not layout.bands:
+        return max(0, view.height - layout.height)
+    last = layout.bands[-1]
+    return max(0, view.height - last.top - _measure_last_band(layout))
+
+
+def _measure_last_band(layout: Layout) -> int:
+    cards = max(layout.counts[layout.bands[-1].first :])
+    return layout.head_height + measure_body(cards, layout.pitch, layout.lanes) + 1
 
 
 def is_partial(layout: Layout, view: Size) -> bool:

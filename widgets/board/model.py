@@ -9,7 +9,15 @@ from textual.geometry import Size
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from widgets.board.layout import NO_LAYOUT, Layout, arrange_in, cover, is_partial, refill
+from widgets.board.layout import (
+    NO_LAYOUT,
+    Layout,
+    arrange_in,
+    count_free_lines,
+    cover,
+    is_partial,
+    refill,
+)
 from widgets.board.names import Names
 from widgets.board.scene import (
     BoardCards,
@@ -49,6 +57,8 @@ class BoardModel:
         self._is_refilled = False
         self._uncovered = NO_LAYOUT
         """The layout if tasks took no lines."""
+        self.free_lines = 0
+        """The lines that tasks can take without hiding a card."""
         self._arranged_for: object = None
         """What the layout depends on besides the cards; `None` if it has to be made anew."""
         self._folded: set[int] = set()
@@ -159,6 +169,7 @@ class BoardModel:
         if not scene.filtered:
             self._has_hidden_nodes = is_partial(layout, view)
         self._arranged_for, self._uncovered = wanted, layout
+        self.free_lines = count_free_lines(layout, view)
         self.layout, self.view = cover(layout, view, self._covered)
 
     @property

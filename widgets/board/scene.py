@@ -22,6 +22,7 @@ from backends.model.cluster import (
     NodeState,
     UnmanagedDomain,
 )
+from backends.model.migration import Arrival
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from widgets.base.facts import completed_text
@@ -50,6 +51,8 @@ class Card(Struct, frozen=True):
     """When its guest was restarted, if the operator has not seen that yet; epoch seconds."""
     queued_for: str | None = None
     """The node that it will move to, if its move waits in the queue."""
+    arrival: Arrival | None = None
+    """Its live migration, if that has just ended well."""
 
     @property
     def is_gap(self) -> bool:
@@ -220,6 +223,7 @@ def _reuse_or_make_card(
     grade: Grade = Grade.FINE,
     restarted_at: float | None = None,
     queued_for: str | None = None,
+    arrival: Arrival | None = None,
 ) -> Card:
     """Return the card from before, if a new one would equal it.
 
@@ -235,9 +239,12 @@ def _reuse_or_make_card(
         and before.forecast == forecast
         and before.restarted_at == restarted_at
         and before.queued_for == queued_for
+        and before.arrival == arrival
     ):
         return before
-    return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
+    return Card(
+        vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for, arrival
+    )
 
 
 def _matches_filter(vm: VM, terms: Iterable[Term], assessment: Assessment) -> bool:

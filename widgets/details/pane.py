@@ -32,6 +32,7 @@ from backends.model.text import (
     percent_text,
     rate_text,
 )
+from widgets.bars.migration import draw_bar
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
 from widgets.base.marks import (
@@ -44,7 +45,6 @@ from widgets.base.marks import (
     last_known,
     state_mark,
 )
-from widgets.base.text import gauge_parts
 from widgets.details.chart import Samples, chart
 from widgets.details.node import node_lines
 from widgets.details.text import ChangingText
@@ -70,11 +70,9 @@ class Details(VerticalScroll, can_focus=False):
         super().__init__()
         self._loads = Samples()
         self._copies: dict[str, Samples] = {}
-        self._stalled: set[str] = set()
 
     def follow(self, cluster: Cluster) -> None:
         """Note how much memory each migration has left, also while it is not selected."""
-        self._stalled = {each.vm for each in cluster.migrations if each.stalled}
         self._copies = {
             each.vm: self._copies.get(each.vm, Samples()).after(
                 each.vm, 100 * each.remaining_bytes / each.total_bytes, cluster.taken_at
@@ -82,10 +80,6 @@ class Details(VerticalScroll, can_focus=False):
             for each in cluster.migrations
             if each.total_bytes and each.remaining_bytes is not None
         }
-
-    def memory_left(self, vm: str | None) -> Samples | None:
-        """What the migration of this VM had left over time; `None` unless it has stalled."""
-        return self._copies.get(vm) if vm in self._stalled else None
 
     def _copy_chart(self, migration: Migration | None) -> Iterator[Content]:
         if migration is not None and migration.vm in self._copies:
@@ -238,11 +232,10 @@ def _migration(
 ) -> Iterator[Content]:
     yield from heading("Migration")
     way = styled(f"{migration.source} → {migration.target or '?'}  ")
-    yield Content.assemble(way, styled(migration.activity, Tone.BUSY))
+    yield Content.assemble(way, styled(migration.activity, Tone.MOVING))
     percent = migration.percent
-    full, rest = gauge_parts(percent, 24)
     number = styled(f" {percent_text(percent)}")
-    yield Content.assemble(styled(full, Tone.BUSY), styled(rest, Tone.FAINT), number)
+    yield Content.assemble(draw_bar(percent, 24, Tone.MOVING), number)
     yield from _forecast(cluster, vm, migration, forecast)
     yield from chart
     left, total = bytes_text(migration.unsent_bytes), bytes_text(migration.size_bytes)

@@ -118,7 +118,7 @@ def _state(entry: Entry) -> Span:
     if entry.migration is not None and entry.vm is not None:
         percent = entry.migration.percent
         share = entry.migration.activity if percent is None else f"{percent:.0f}%"
-        return f"{VM_MARKS[entry.vm.state].glyph} {share}", Tone.BUSY
+        return f"{VM_MARKS[entry.vm.state].glyph} {share}", Tone.MOVING
     if entry.vm is not None and entry.stale:
         return _marked(last_known(VM_MARKS[entry.vm.state]))
     if entry.resting:
@@ -135,7 +135,7 @@ def _place(entry: Entry) -> Span:
     if vm is None or vm.node is None:
         return NO_NUMBER, Tone.FAINT
     return (f"{vm.node}→{entry.migration.target or '?'}" if entry.migration else vm.node), (
-        Tone.BUSY if entry.migration else Tone.TEXT
+        Tone.MOVING if entry.migration else Tone.TEXT
     )
 
 

@@ -10,11 +10,11 @@ from backends.model.text import bytes_text, duration_text, percent_text
 from widgets.base.content import styled
 from widgets.base.marks import Mark, Tone
 from widgets.base.table import Cell, KeyedTable, Row
-from widgets.base.text import gauge_parts
+from widgets.base.text import bar_parts
 
 MARKS = {
     ItemState.QUEUED: Mark("·", "waiting", Tone.MUTED),
-    ItemState.RUNNING: Mark("➜", "running", Tone.BUSY),
+    ItemState.RUNNING: Mark("➜", "running", Tone.MOVING),
     ItemState.DONE: Mark("✔", "done", Tone.OK),
     ItemState.FAILED: Mark("✖", "failed", Tone.BAD),
     ItemState.SKIPPED: Mark("⊘", "left out", Tone.WARN),
@@ -75,7 +75,7 @@ def summary(state: QueueState | None) -> Content:
 def _row(item: QueueItem) -> Row:
     mark = MARKS[item.state]
     percent = item.migration.percent if item.migration is not None else None
-    filled, empty = gauge_parts(percent, 10)
+    filled, empty = bar_parts(percent, 10)
     copied = f"{filled}{empty}{percent_text(percent)}" if item.migration is not None else ""
     return (
         Cell(f"{mark.glyph} {mark.word}", mark.tone),
@@ -83,6 +83,6 @@ def _row(item: QueueItem) -> Row:
         Cell(item.source or "?"),
         Cell(item.move.node),
         Cell(bytes_text(item.memory_bytes), Tone.MUTED),
-        Cell(copied, Tone.BUSY),
+        Cell(copied, Tone.MOVING),
         Cell(item.text, mark.tone),
     )

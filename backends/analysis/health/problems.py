@@ -17,6 +17,7 @@ from backends.analysis.moves.queue import QueueState
 from backends.model.cluster import VM, Failure
 from backends.model.failures import OperationError
 from backends.model.findings import Report
+from backends.model.migration import Arrival
 from backends.model.power import Power, PowerState
 
 IN_MAINTENANCE = "the cluster is in maintenance mode"
@@ -242,15 +243,19 @@ class Assessment(Struct, frozen=True):
     """The nodes that vmferry has rebooted, and is waiting for."""
     addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The IP addresses of the guests, as far as they were asked for."""
+    arrivals: Mapping[str, Arrival] = field(default_factory=dict)
+    """The VMs that have just arrived by live migration."""
 
     def mobility_of(self, vm: VM) -> Mobility:
         """How the VM can leave its node: the verdict if there is one, else what its configuration
         says."""
         return self.mobilities.get(vm.id) or from_configuration(vm)
 
-    def of(self, vm: VM) -> tuple[Forecast | None, Mobility, Grade, float | None, str | None]:
+    def of(
+        self, vm: VM
+    ) -> tuple[Forecast | None, Mobility, Grade, float | None, str | None, Arrival | None]:
         """Return the forecast for its memory copy, its mobility, the grade of its worst problem,
-        when its guest was restarted, and where it will go when its turn comes."""
+        when its guest was restarted, where it will go when its turn comes, and its arrival."""
         name = vm.id
         wrong = self.health.vms.get(name)
         return (
@@ -259,4 +264,5 @@ class Assessment(Struct, frozen=True):
             wrong[0].grade if wrong else Grade.FINE,
             self.restarted.get(name),
             self.queued.get(name),
+            self.arrivals.get(name),
         )

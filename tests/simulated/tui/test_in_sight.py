@@ -27,12 +27,12 @@ async def let_pass(operator, seconds):
 async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(backend, journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "web1", "bravo")
-        line = r"➜ web1 → bravo  [━╸─]{16,} +\d+% .*iB/s  .*0:\d\d left +a Abort"
+        line = r"➜ web1 → bravo  [▇▁]{16,} +\d+% .*0:\d\d.*iB/s +a Abort"
         await let_pass(operator, 7)
-        await operator.until(lambda: matches(operator, line), "its line", step_s=0)
+        await operator.until(lambda: matches(operator, "▇{16,}▁+ bravo"), "its panel", step_s=0)
         for key in "2345":
             await operator.press(key)
-            assert matches(operator, line), key
+            await operator.until(lambda: matches(operator, line), f"in tab {key}", step_s=0)
         await operator.pilot.click(offset=operator.at("a Abort"))
         await operator.until(lambda: operator.app.screen is not operator.main, "asked", step_s=0)
         assert operator.board.selected_vm == "web1"
@@ -68,13 +68,15 @@ async def test_the_time_left_fits_beside_a_long_name(journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "monitoring", "charlie")
         await let_pass(operator, 5)
-        assert matches(operator, r"monitoring → charlie .*iB/s  >\d:\d\d left +a Abort")
+        await operator.press("2")
+        line = r"monitoring → charlie .*\d:\d\d.*iB/s +a Abort"
+        await operator.until(lambda: matches(operator, line), "its line", step_s=0)
 
 
-async def test_a_stalled_migration_has_a_chart_while_it_is_selected(journal):
+async def test_a_stalled_migration_shows_its_rates_and_what_will_happen(journal):
     async with at_the_app(SimulatedBackend(4, 24, 1, 0, "stubborn"), journal) as operator:
-        operator.board.select("web1")
-        await operator.until(lambda: matches(operator, "memory left  [▁-█]"), "a chart")
+        await operator.until(lambda: matches(operator, "copy rate .* dirty rate"), "both rates")
+        assert operator.sees("At the timeout, Pacemaker reboots web1")
         assert operator.backend.cluster.migration("web1").stalled
 
 
@@ -84,7 +86,6 @@ async def test_the_details_of_a_migration_show_how_its_memory_has_shrunk(backend
         await let_pass(operator, 6)
         operator.board.select("web1")
         await let_pass(operator, 1)
-        assert not operator.sees("memory left")
         await operator.press("i")
         await operator.until_sees("Memory left to copy", step_s=0)
         assert operator.sees("8G┤")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.analysis.health.problems import Assessment
-from backends.analysis.moves.forecast import Forecast, ForecastKind
+from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copies
 from backends.model.cluster import (
     Cluster,
     HypervisorState,
@@ -63,14 +63,17 @@ async def test_a_card_shows_its_size_and_load() -> None:
 
 
 async def test_a_migration_shows_progress_and_a_ghost_on_the_target() -> None:
-    async with on_board(migrating(make_cluster(), "web01", "node02")) as hands:
+    cluster = migrating(make_cluster(), "web01", "node02")
+    async with on_board(cluster) as hands:
+        hands.board.show(cluster, Assessment(forecasts=forecast_copies(cluster)))
+        await hands.pilot.pause()
         _, y = hands.where("web01")
         screen, lines = hands.screen_text(), hands.lines()
         assert "➜ web01 → node02" in screen
         assert "⇠ web01 ← node01" in screen
         assert "62%" in lines[y]
-        assert screen.count("118 MiB/s · 0:12 left") == 2, "on the source and on the target"
-        assert "━" in lines[y + 1]
+        assert screen.count("~0:12 left") == 2, "on the source and on the target"
+        assert "▇" in lines[y + 1]
         assert "1:40" not in screen, "this timeout does not threaten"
         flight = hands.board.cluster.migrations[0]
         later = replace(flight, remaining_bytes=1 << 28)
@@ -102,7 +105,7 @@ async def test_where_there_is_little_room_a_card_tells_its_target_rather_than_dr
     async with on_board(cluster, size=(200, 30)) as hands:
         hands.board.dense = True
         await hands.pilot.pause()
-        assert "━" in hands.lines()[hands.where("web01")[1]].split("│")[1]
+        assert "▇" in hands.lines()[hands.where("web01")[1]].split("│")[1]
     async with on_board(cluster, size=(80, 24)) as hands:
         hands.board.dense = True
         await hands.pilot.pause()

@@ -37,7 +37,7 @@ def migrating(home: Path, failing: str = "handler") -> Iterator[Terminal]:
         terminal.until_sees("d Details")
         terminal.until_sees("Cancel")
         terminal.type("\r")
-        terminal.until(lambda text: re.search(r"web1 → bravo.* [1-9]\d?%.*a Abort", text), "a copy")
+        terminal.until(lambda text: re.search(r"[▇▁] bravo +[1-9]\d?%", text), "a copy")
         yield terminal
 
 
