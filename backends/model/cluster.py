@@ -392,7 +392,14 @@ class Migration(msgspec.Struct, frozen=True):
     used_bytes: int | None = None
     """The most of the guest's memory that is not empty, judged by QEMU's resident size."""
     data_rate_bytes_per_s: int | None = None
-    """The rate when data was last sent. `rate_bytes_per_s` drops while empty pages are skipped."""
+    """The rate without its momentary dips, if it has been watched; 0 while it cannot be trusted."""
+
+    @property
+    def steady_rate_bytes_per_s(self) -> int | None:
+        """The rate to estimate times by."""
+        if self.data_rate_bytes_per_s is None:
+            return self.rate_bytes_per_s
+        return self.data_rate_bytes_per_s or None
 
     @property
     def activity(self) -> str:

@@ -38,7 +38,8 @@ def needs_watching(migration: Migration) -> bool:
     if migration.phase is not Phase.COPYING or migration.preparation:
         return False
     is_undecided = migration.eta_s is None and not forecast_copy(migration).bad
-    return is_undecided and (migration.total_bytes is None or len(migration.pass_bytes) == 1)
+    lacks_figures = migration.total_bytes is None or migration.data_rate_bytes_per_s == 0
+    return is_undecided and (lacks_figures or len(migration.pass_bytes) == 1)
 
 
 def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] | None:

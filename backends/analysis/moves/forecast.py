@@ -128,7 +128,7 @@ def estimate_time_left(migration: Migration) -> TimeLeft | None:
 def _rest_of_pass_s(migration: Migration) -> float | None:
     """The time until this pass ends, if all memory that may be in use has to be sent."""
     remaining, unsent = migration.remaining_bytes, migration.unsent_bytes
-    rate = migration.data_rate_bytes_per_s or migration.rate_bytes_per_s
+    rate = migration.steady_rate_bytes_per_s
     if remaining is None or unsent is None or not rate:
         return None
     empty = remaining - unsent
@@ -149,7 +149,7 @@ def may_be_late(migration: Migration) -> bool:
     """Whether this pass would outlast the timeout if the rest of the memory were no emptier than
     what has been copied."""
     remaining, deadline_s = migration.remaining_bytes, migration.deadline_s
-    rate: float | None = migration.data_rate_bytes_per_s or migration.rate_bytes_per_s
+    rate: float | None = migration.steady_rate_bytes_per_s
     elapsed_s = migration.elapsed_s or 0.0
     if remaining is None or deadline_s is None or not rate or elapsed_s < SPEED_IS_KNOWN_AFTER_S:
         return False

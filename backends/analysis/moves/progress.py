@@ -35,18 +35,21 @@ def track_passes(previous: Migration | None, migration: Migration) -> Migration:
 
 
 def _find_data_rate(previous: Migration | None, migration: Migration) -> int | None:
-    """A fall of the rate says nothing about the link while QEMU skips mostly empty pages."""
+    """libvirt's rate is that of a moment. It is too low in the first one, which includes the setup,
+    after a hiccup, and while QEMU skips empty pages."""
     rate = migration.rate_bytes_per_s
-    if previous is None or not rate or previous.iteration != migration.iteration:
-        return rate
-    if previous.sent_bytes is None or migration.sent_bytes is None:
-        return rate
-    sent = migration.sent_bytes - previous.sent_bytes
+    if previous is None or not rate or migration.sent_bytes is None:
+        return None
+    if previous.rate_bytes_per_s is None:
+        has_just_begun = previous.preparation is not None or previous.total_bytes is not None
+        return 0 if has_just_begun else None
+    sent = migration.sent_bytes - (previous.sent_bytes or 0)
     passed = (previous.remaining_bytes or 0) - (migration.remaining_bytes or 0)
-    is_same_sample = passed == 0 and rate == previous.rate_bytes_per_s
-    if is_same_sample or passed > _MOSTLY_EMPTY * sent:
-        return max(rate, previous.data_rate_bytes_per_s or 0)
-    return rate
+    if passed == 0 and rate == previous.rate_bytes_per_s:
+        return previous.data_rate_bytes_per_s  # It is the same sample.
+    if passed > _MOSTLY_EMPTY * sent:
+        return max(rate, previous.steady_rate_bytes_per_s or 0)
+    return max(rate, previous.rate_bytes_per_s)
 
 
 def _bytes_at_last_sync(previous: Migration | None, migration: Migration) -> int:

@@ -39,19 +39,19 @@ async def test_a_copy_that_never_ends_does_not_arrive_either() -> None:
     assert "stalled" in told
     assert "web01's migration does not converge" in told
     assert "stalled, REBOOT in 1:40" in told
-    assert "arrives in   –, timeout in 1:40" in told
+    assert "time left    –" in told and "timeout in   1:40" in told
     assert "1:17" not in told
 
 
 async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
     told = await told_of(replace(COPY, eta_s=150.0))
     assert "late" in told
-    assert "web01 needs another 150 s" in told
+    assert "web01 is likely to miss the timeout" in told
     assert "late, REBOOT in 1:40" in told
-    assert "arrives in   2:30, timeout in 1:40" in told
+    assert "time left    about 2:30" in told
 
 
 async def test_in_the_first_pass_the_time_left_is_a_rough_one() -> None:
     told = await told_of(replace(COPY, iteration=1, eta_s=None, remaining_bytes=1 << 30))
-    assert "~0:09 left" in told
-    assert "arrives in   –, timeout in 1:40" in told
+    assert "~0:10 left" in told
+    assert "time left    at most 0:10 of this pass" in told

@@ -4,6 +4,7 @@ The samples are libvirt's job statistics of three migrations on the lab, over a 
 """
 
 import csv
+from itertools import accumulate
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,14 @@ from backends.analysis.moves.forecast import ForecastKind, forecast_copies, fore
 from backends.analysis.moves.progress import progress_text, track_passes
 from backends.clusters.hypervisor import stats
 from backends.clusters.live.merge import Progress, merge
-from backends.model.cluster import HypervisorState, LibvirtStatus, Migration, Phase, VMState
+from backends.model.cluster import (
+    HypervisorState,
+    LibvirtStatus,
+    Migration,
+    Phase,
+    Preparation,
+    VMState,
+)
 from backends.model.record import Life, Record
 from backends.model.replace import replace
 from backends.pacemaker.domains import Backing
@@ -89,7 +97,7 @@ def test_the_bar_and_the_time_leave_out_empty_memory():
     seen = copies("half-empty")
     percents = [each.percent for each in seen]
     assert percents == sorted(percents) and percents[-1] > 85
-    assert progress_text(seen[1]) == "pass 1, 2 % of 288 MiB, at most 0:52 of this pass to go"
+    assert progress_text(seen[2]) == "pass 1, 3 % of 288 MiB, at most 0:52 of this pass to go"
 
 
 def test_a_guest_that_writes_too_fast_has_no_time_left():
@@ -103,6 +111,17 @@ def test_the_rate_while_empty_pages_are_skipped_is_not_that_of_the_link():
     skipping = replace(before, remaining_bytes=remaining_bytes, rate_bytes_per_s=MiB // 8)
     tracked = track_passes(before, skipping)
     assert forecast_copy(track_passes(tracked, skipping)).time_left.most_s < 50
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+def test_one_low_rate_does_not_make_a_copy_late(is_first):
+    before, dip, after = copies("half-empty", 65.0)[10:13]
+    if is_first:
+        before = replace(COPYING, preparation=Preparation.SETTING_UP)
+    dip = replace(dip, rate_bytes_per_s=MiB // 2)
+    seen = list(accumulate((before, dip, dip, after), track_passes))
+    assert not any(forecast_copy(each).bad for each in seen)
+    assert forecast_copy(seen[-1]).time_left.most_s < 50
 
 
 def test_a_guest_that_sends_more_than_was_resident_may_have_all_the_rest_in_use():
