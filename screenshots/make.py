@@ -24,6 +24,7 @@ from textual.pilot import Pilot
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from tui.app import VmferryApp
+from tui.themes import DARK, LIGHT
 from tui.tour import drag_path, mouse_event
 from widgets.board import Board
 
@@ -114,7 +115,9 @@ async def still(picture: Picture) -> AsyncIterator[Still]:
         return backend.world.cluster().taken_at
 
     with tempfile.TemporaryDirectory() as journal:
-        app = VmferryApp(backend, Journal(Path(journal)), title="prod-east", clock=clock)
+        app = VmferryApp(
+            backend, Journal(Path(journal)), title="prod-east", clock=clock, theme=picture.theme
+        )
         async with app.run_test(size=picture.size) as pilot:
             shot = Still(app, pilot, backend)
             await shot.until(lambda: len(app.screen_stack) == 1 and bool(shot.board.selection.node))
@@ -163,8 +166,22 @@ async def plan(shot: Still) -> None:
 
 async def migrating(shot: Still) -> None:
     await shot.move("web1", "bravo")
-    await shot.pilot.press("i")
     while not any((each.percent or 0) > 60 for each in shot.board.cluster.migrations):
+        await shot.wait(1)
+
+
+async def evacuation(shot: Still) -> None:
+    """The first VM has just arrived."""
+    shot.board.select(None, "charlie")
+    await shot.pilot.press("e")
+    await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
+    await shot.pilot.press("enter")
+    while "s, downtime" not in shot.screen_text():
+        await shot.wait(1)
+
+
+async def stalled(shot: Still) -> None:
+    while not any((each.iteration or 0) > 3 for each in shot.board.cluster.migrations):
         await shot.wait(1)
 
 
@@ -220,14 +237,17 @@ class Picture(NamedTuple):
     """Nodes and VMs."""
     size: tuple[int, int] = (120, 32)
     seed: int = 7
+    theme: str = DARK.name
 
 
 PICTURES = {
-    "drag": Picture(drag, cluster=(3, 12), size=(104, 30)),
+    "drag": Picture(drag, cluster=(3, 12), size=(104, 33)),
     # These three follow the first steps, on the cluster of `vmferry demo`.
     "board": Picture(board, cluster=(4, 24), seed=1),
     "plan": Picture(plan, cluster=(4, 24), size=(80, 24), seed=1),
-    "migrating": Picture(migrating, cluster=(4, 24), size=(140, 32), seed=1),
+    "migrating": Picture(migrating, cluster=(4, 24), size=(120, 38), seed=1),
+    "evacuation": Picture(evacuation, cluster=(4, 24), size=(200, 50), seed=1),
+    "stalled": Picture(stalled, "stubborn", (4, 24), size=(80, 24), seed=1, theme=LIGHT.name),
     "patch-day": Picture(patch_day, cluster=(8, 24), size=(80, 24)),
     "rolling-reboot": Picture(rolling_reboot),
     "doctor": Picture(doctor, "unfit"),
