@@ -19,7 +19,7 @@ from backends.model.cluster import VMState
 from backends.model.keys import own_key
 from tui.dialogs.chapters import Chapter, Entry, HelpText, one_page
 from tui.dialogs.modal import Modal
-from widgets.base.content import marked
+from widgets.base.content import marked, styled
 from widgets.base.keymap import CHANGEABLE
 from widgets.base.marks import (
     BADGES,
@@ -39,6 +39,17 @@ from widgets.base.marks import (
     Tone,
 )
 from widgets.doctor.rows import MEANINGS, WAITS
+
+_KEY_LINES = 18
+"""What a terminal of 24 lines has for the keys, and the gap below them."""
+_DRAG = "To move a VM, drag it onto another node. You confirm the plan first."
+_MOUSE = Chapter(
+    "Mouse",
+    (
+        Entry("drag", "Move a VM to another node; Esc puts it back", other_words=("drop",)),
+        Entry("right click", "The menu of a VM or a node"),
+    ),
+)
 
 
 def _signs(marks: Iterable[tuple[str, str, Tone]]) -> tuple[Entry, ...]:
@@ -115,7 +126,10 @@ class HelpScreen(Modal[None]):
     def __init__(self, page: Sequence[Sequence[Chapter]], keys: Sequence[Chapter]) -> None:
         super().__init__()
         symbols = (Chapter(f"Symbols: {each.title}", each.entries) for each in _build_legend())
-        self._text = HelpText([*one_page(page), Content(""), *_common_symbols()], [*keys, *symbols])
+        columns = list(one_page(page))
+        gap = [Content("")] if len(columns) < _KEY_LINES else []
+        first_page = [styled(_DRAG, Tone.STRONG), *columns, *gap, *_common_symbols()]
+        self._text = HelpText(first_page, [*keys, _MOUSE, *symbols])
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:

@@ -22,6 +22,7 @@ async def test_it_is_one_page_with_the_keys_of_the_view_in_sight(backend, journa
             await operator.open(view)
             await open_help(operator)
             assert operator.sees(key) and operator.sees("⊘ move reboots")
+            assert operator.sees("To move a VM, drag it")
             assert operator.app.screen.query_one("VerticalScroll").max_scroll_y == 0
             for spec in SPECS.values():
                 assert not spec.key or operator.sees(f"{spec.key} {spec.label}"), spec
