@@ -163,7 +163,9 @@ def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
     ]
     if past.decision is not None:
         decided = brief_decision(past.decision, past)
-        steps.append((past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided))
+        decision = (past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided)
+        # Within one second, it comes after the causes and before the event, which ends the chain.
+        steps.insert(len(past.chain[:-1]), decision)
     for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
         when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)
         event = styled(without_told_errors(text, told, past))
