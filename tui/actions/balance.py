@@ -11,7 +11,6 @@ from tui.dialogs.content import (
     Confirmation,
     plain,
 )
-from tui.dialogs.waiting import with_wait
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -50,6 +49,6 @@ class BalanceAction:
                 if proposal.fix:
                     lines.append(f"Fix: {proposal.fix}.")
                 return Confirmation(tuple(map(plain, lines)))
-            return with_wait(editor.dialog(proposal, self._queue.enqueue), self._queue)
+            return self._queue.with_wait(editor.dialog(proposal, self._queue.enqueue))
 
         self._runner.propose("Balance the nodes", make)

@@ -31,7 +31,6 @@ from tui.dialogs.content import (
     Switch,
     refused,
 )
-from tui.dialogs.waiting import with_wait
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
@@ -49,7 +48,7 @@ PICK_UP = ActionSpec(
 )
 """The board binds its key, because only the board has nodes to drop a VM on."""
 _GROUP = "preview"
-_REST_S = 0.4
+_REST_S = 0.25
 """A card that only passes over a node gets no plan and no forecast for it."""
 
 
@@ -109,13 +108,15 @@ class MoveAction:
             self._board.pick_up(vm.id)
 
     def picked_up(self, vms: tuple[str, ...]) -> None:
-        """Ask the scheduler for verdicts, and examine the cluster again if the doctor's report is
-        old."""
+        """Ask the scheduler for verdicts, measure the guests, and examine the cluster again if the
+        doctor's report is old."""
         self._dragged, self._verdicts = vms, {}
         self._shown = {}
         self._early_plan.discard()
         self.show_verdicts()
         self._request_verdicts()
+        if not self._queue.objection_to_move(vms):
+            self._runner.ui.run_in_background("estimate", partial(self._sample, vms))
         self._doctor.examine_when_old()
 
     def _request_verdicts(self) -> None:
@@ -143,7 +144,7 @@ class MoveAction:
         verdict = self._verdicts.get(node or "")
         if self._queue.objection_to_move(self._dragged):
             return
-        if verdict is not None and _migrates_live(verdict):
+        if verdict is not None and verdict.kind.is_live and not verdict.reboots:
             self._runner.ui.run_in_background("estimate", partial(self._estimate, verdict))
 
     async def _estimate(self, verdict: Verdict) -> None:
@@ -166,7 +167,8 @@ class MoveAction:
     async def _sample(self, names: tuple[str, ...]) -> None:
         """Measure the dragged guests, which takes a second, while their target is being chosen."""
         backend = self._runner.backend
-        vms = [vm for vm in map(backend.cluster.vm, names) if vm is not None and vm.node]
+        running = [vm for vm in map(backend.cluster.vm, names) if vm is not None and vm.node]
+        vms = [vm for vm in running if vm.live_migration.possible]
         with suppress(VmferryError):  # The plan tries again.
             await sample_guests(backend, vms)
 
@@ -177,16 +179,12 @@ class MoveAction:
         visible = [name for name in self._board.visible_nodes() if name in all_nodes]
         nodes = list(dict.fromkeys([*visible, *all_nodes]))
         verdicts: dict[str, Verdict] = {}
-        needs_sample = not self._queue.objection_to_move(vms)
         try:
             async with aclosing(_preview_drops(self._runner.backend, vms, nodes)) as coming:
                 async for some in coming:
                     verdicts |= some
                     self._verdicts = dict(verdicts)
                     self.show_verdicts()
-                    if needs_sample and any(map(_migrates_live, some.values())):
-                        needs_sample = False
-                        self._runner.ui.run_in_background("estimate", partial(self._sample, vms))
                     if self._target in some:
                         self.aimed(self._target)
                     self._health_monitor.take_verdicts(vms, self._verdicts)
@@ -245,7 +243,7 @@ class MoveAction:
             dialog = editor.dialog(proposal, move, _list_switches(proposal, choices))
             if dialog.typed is None:  # Consent to harm is only given for the present CIB.
                 dialog = replace(dialog, is_planned_again=partial(self._would_queue, places))
-            return with_wait(dialog, self._queue)
+            return self._queue.with_wait(dialog)
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
@@ -258,11 +256,6 @@ class MoveAction:
         """Queue the confirmed moves, and unmark the dropped VMs that were not left out."""
         self._board.unmark(vm for vm in dropped if vm not in proposal.context.edits.left_out)
         self._queue.enqueue(proposal)
-
-
-def _migrates_live(verdict: Verdict) -> bool:
-    """Return whether this move is a live migration that stops no guest."""
-    return verdict.kind.is_live and not verdict.reboots
 
 
 def _list_places(cluster: Cluster, vms: Iterable[str]) -> dict[str, str | None]:

@@ -23,7 +23,6 @@ from tui.dialogs.content import (
     point,
 )
 from tui.dialogs.proposal import proposal_dialog
-from tui.dialogs.waiting import with_wait
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.marks import Tone
@@ -85,7 +84,7 @@ class UndoAction:
         except Refused as error:
             return Confirmation((plain(error.what),))
         if past.moves:
-            return with_wait(proposal_dialog(proposal, self._queue.enqueue), self._queue)
+            return self._queue.with_wait(proposal_dialog(proposal, self._queue.enqueue))
         return proposal_dialog(proposal, partial(self._runner.start, then=tell_the_rest))
 
 

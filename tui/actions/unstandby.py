@@ -17,7 +17,6 @@ from tui.action import ActionSpec, Scope
 from tui.actions.plan_editor import PlanEditor
 from tui.dialogs.content import Confirmation, refused
 from tui.dialogs.proposal import proposal_dialog
-from tui.dialogs.waiting import with_wait
 from tui.session.failback import FailbackService
 from tui.session.queue import QueueService
 from tui.session.runner import NO_NODE, ActionRunner
@@ -101,7 +100,7 @@ class EndStandbyAction:
         except Refused:
             self._failback.withdraw(node)
             raise
-        return with_wait(editor.dialog(proposal, partial(self._move_back, node)), self._queue)
+        return self._queue.with_wait(editor.dialog(proposal, partial(self._move_back, node)))
 
     def _move_back(self, node: str, proposal: MoveProposal) -> None:
         self._failback.withdraw(node)

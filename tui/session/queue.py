@@ -5,17 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from functools import partial
 
+from textual.content import Content
+
 from backends.analysis.moves.pending import describe_wait, list_pending
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.errors import Refused
 from backends.model.keys import own_key
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from backends.operations.backlog import Backlog
 from backends.operations.sending.waiter import Waiter
 from backends.operations.states import STUCK_AFTER_S
 from backends.operations.workflows.move.proposal import MoveProposal, moves_of
 from backends.operations.workflows.move.queue import MoveQueue
-from tui.session.runner import ActionRunner, RunningAction
+from tui.dialogs.content import Confirmation, Line
+from tui.session.runner import QUEUE_FAILED, ActionRunner, RunningAction
+from widgets.base.content import styled
+from widgets.base.marks import Tone
 
 
 class QueueService:
@@ -44,7 +50,18 @@ class QueueService:
         """Whether a new move would wait behind others in the running queue."""
         return self._takes_more and self.state is not None and not self.state.finished
 
-    def describe_wait(self) -> str | None:
+    def with_wait(self, dialog: Confirmation) -> Confirmation:
+        """Return the dialog of new moves with a line on what they wait for, if anything."""
+
+        def describe() -> Content:
+            return styled(self._describe_wait() or "Starts at once.", Tone.WARN)
+
+        can_be_confirmed = dialog.enter is not None or dialog.typed is not None
+        if not can_be_confirmed or self._describe_wait() is None:
+            return dialog
+        return replace(dialog, status=Line(describe(), renew=describe))
+
+    def _describe_wait(self) -> str | None:
         """Say what a new move has to wait for; `None` if it would start at once."""
         is_paused = self._takes_more and self.state is not None and self.state.paused
         return describe_wait(self.pending, is_paused=is_paused)
@@ -122,9 +139,7 @@ class QueueService:
             self._runner.refuse(proposal, error)
             return
         vms = tuple(move.vm for move in moves_of(proposal))
-        failed = f"{vms[0]}: the move went wrong"
-        if len(vms) > 1:
-            failed = "A move in the queue went wrong"
+        failed = QUEUE_FAILED if len(vms) > 1 else f"{vms[0]}: the move went wrong"
         action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
         self._runner.track_moves(host or action, proposal)
         if host is not None:
