@@ -29,6 +29,8 @@ _MARGIN = 1.2
 _NEARLY = 0.8
 _JITTER = 1.1
 """The rate of a steady link is measured over a moment, and may be too high by this factor."""
+_AGE_S = 1.0
+"""libvirt's figures may be this old when they are shown."""
 _EMPTY_PAGE_SHARE = 9 / 4096
 """Of an empty page, only a header is sent."""
 _EMPTY_BYTES_PER_S = 2000 * MiB
@@ -65,7 +67,6 @@ class Forecast(Struct, frozen=True):
     time_left: TimeLeft | None = None
     at_timeout: str | None = None
     """What will happen to a late or stalled copy at its timeout, as a sentence."""
-    eta_s: float | None = None
 
     @property
     def bad(self) -> bool:
@@ -115,7 +116,7 @@ def estimate_time_left(migration: Migration) -> TimeLeft | None:
     pass_s = _rest_of_pass_s(migration)
     most_s = None if pass_s is None else math.ceil(_JITTER * pass_s) or 1
     is_first_pass = (migration.iteration or 1) == 1
-    least_s = None if pass_s is None or is_first_pass else pass_s / _JITTER
+    least_s = None if pass_s is None or is_first_pass else max(0, pass_s / _JITTER - _AGE_S)
     if migration.eta_s is not None:
         time = duration_text(max(1, migration.eta_s))
         return TimeLeft(least_s, most_s, f"about {time}", f"~{time}")

@@ -68,7 +68,8 @@ def test_no_bound_turns_out_to_be_false(name, backing):
     assert len(told) > 20
     for each, left in told:
         assert pass_ends_s[each.iteration] - each.elapsed_s <= left.most_s
-        assert each.elapsed_s + (left.least_s or 0) <= LASTED_S.get(name, float("inf"))
+        if left.least_s:  # It is still shown until the next sample.
+            assert each.elapsed_s + 1 + left.least_s <= LASTED_S.get(name, float("inf"))
         assert ("at most" in left.text) == left.text.endswith("of this pass")
 
 
