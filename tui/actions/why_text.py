@@ -74,7 +74,8 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
         if unprotected(cluster, vm) is not None:  # It can be neither aborted nor guarded.
             return (Step("allow a longer pause, so that it can finish", key=DOWNTIME.key),)
         abort = Step("abort the migration without restarting the guest", key=ABORT.key)
-        ways = "allow a longer pause" if vm.maintenance else "guard it, or allow a longer pause"
+        is_safe = vm.maintenance or vm.migrate_to_on_fail == "block"
+        ways = "allow a longer pause" if is_safe else "guard it, or allow a longer pause"
         return (abort, Step(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
     return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 

@@ -88,5 +88,7 @@ async def _finish(
             await resume(backend, entry, report)
         except VmferryError as error:
             add_result(str(error))
+            if error.ending:
+                add_result(error.ending)
         except Exception as error:  # noqa: BLE001  the other guests still need their supervision
             add_result(f"{describe_bug(error)}; {save_bug(error)}")

@@ -114,7 +114,7 @@ class TaskList:
         tasks = []
         for action in self._runner.under_way:
             has_line = action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
-            if action is reboot or action is power or not has_line:
+            if action in (reboot, power) or not has_line or self._runner.is_superseded(action):
                 continue
             title = (f"◔ {action.what[:1].upper()}{action.what[1:]}", Tone.BUSY)
             checklist = checklists.get(action)

@@ -133,7 +133,7 @@ def _describe_status(view: MigrationView, *, is_short: bool = False) -> list[Spa
     time_left = view.forecast.time_left if view.forecast is not None else None
     if time_left is None:
         return list(view.warnings)
-    return [*view.warnings, (f"{time_left.short if is_short else time_left.text} left", Tone.TEXT)]
+    return [*view.warnings, (time_left.short if is_short else time_left.text, Tone.TEXT)]
 
 
 def _describe_progress(view: MigrationView) -> Span:

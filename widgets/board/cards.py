@@ -363,8 +363,7 @@ def _show_progress(migration: Migration, forecast: Forecast | None, room: int) -
     rate, deadline_s = migration.rate_bytes_per_s, migration.deadline_s
     time_left = forecast.time_left if forecast is not None else None
     tone = Tone.BAD if forecast is not None and forecast.bad else Tone.TEXT
-    time = f" {time_left.short}" if time_left is not None else ""
-    left: list[Span] = [(f"{time} left", tone)] if time else []
+    left: list[Span] = [] if time_left is None else [(f" {time_left.short}", tone)]
     left_s = time_left.least_s if time_left is not None else None
     ways: list[list[Span]] = []
     if deadline_s is not None and left_s is not None and deadline_s < _CLOSE * left_s:
@@ -374,7 +373,7 @@ def _show_progress(migration: Migration, forecast: Forecast | None, room: int) -
         dot = " ·" if left else ""
         ways = [[(f" {text(rate)}{dot}", Tone.MUTED), *left] for text in (rate_text, rate_short)]
         ways = [way for way in ways if _count_cells(way) <= room - _SHORTEST_BAR]  # a longer bar
-    ways += [left, [(time, tone)] if left else []]
+    ways.append(left)
     return next((way for way in ways if _count_cells(way) <= room), [])
 
 

@@ -19,7 +19,7 @@ from backends.analysis.moves.forecast import (
 from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
 from backends.analysis.preconditions import unprotected
-from backends.analysis.states import is_stale, silent_nodes
+from backends.analysis.states import is_guarded_after_migration, is_stale, silent_nodes
 from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
@@ -144,7 +144,7 @@ def vm_lines(
     if (migration := cluster.migration(vm.id)) is not None:
         forecast = assessment.forecasts.get(vm.id)
         yield from _migration(cluster, vm, migration, forecast, copy_chart)
-    elif vm.state in (VMState.BLOCKED, VMState.FAILED):
+    elif vm.state in (VMState.BLOCKED, VMState.FAILED) and not is_guarded_after_migration(vm):
         yield Content("")
         yield keyed("a", "recover it: its guest is not restarted")
     # A low window shows only the first lines, so problems come before facts.
@@ -250,7 +250,7 @@ def _migration(
     yield field("downtime", _downtime(migration))
     yield field("elapsed", duration_text(migration.elapsed_s))
     time_left = forecast.time_left if forecast is not None else None
-    yield field("time left", time_left.text if time_left is not None else None)
+    yield field("time", time_left.text if time_left is not None else None)
     yield field("timeout in", duration_text(migration.deadline_s))
 
 

@@ -54,9 +54,9 @@ class TimeLeft(Struct, frozen=True):
     most_s: float | None
     """An upper bound for the current pass. More passes may follow."""
     text: str
-    """Such as `about 0:12` or `at most 6:44 of this pass`."""
+    """Such as `about 0:12 left` or `at most 6:44 left in this pass`."""
     short: str
-    """For a narrow card, such as `~0:12`. It has no room to name a pass, so it claims no bound."""
+    """The same where there is little room, such as `~0:12 left` or `≤6:44 this pass`."""
 
 
 class Forecast(Struct, frozen=True):
@@ -96,13 +96,13 @@ def forecast_copy(migration: Migration) -> Forecast:
     left = estimate_time_left(migration)
     if left is None:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
-    text = f"{vm} has {left.text} left"
+    text = f"{vm} has {left.text}"
     if deadline_s is None:
         return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is not known", left)
     if _is_late(migration, deadline_s):
         text = (
             f"{vm} is likely to miss the timeout of migrate_to in {duration_text(deadline_s)}, "
-            f"with {left.text} left"
+            f"with {left.text}"
         )
         return Forecast(ForecastKind.LATE, text, left)
     kind = ForecastKind.UNKNOWN if migration.eta_s is None else ForecastKind.FITS
@@ -119,11 +119,11 @@ def estimate_time_left(migration: Migration) -> TimeLeft | None:
     least_s = None if pass_s is None or is_first_pass else max(0, pass_s / _JITTER - _AGE_S)
     if migration.eta_s is not None:
         time = duration_text(max(1, migration.eta_s))
-        return TimeLeft(least_s, most_s, f"about {time}", f"~{time}")
+        return TimeLeft(least_s, most_s, f"about {time} left", f"~{time} left")
     if most_s is None:
         return None
     time = duration_text(most_s)
-    return TimeLeft(least_s, most_s, f"at most {time} of this pass", f"~{time}")
+    return TimeLeft(least_s, most_s, f"at most {time} left in this pass", f"≤{time} this pass")
 
 
 def _rest_of_pass_s(migration: Migration) -> float | None:

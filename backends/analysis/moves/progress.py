@@ -91,7 +91,7 @@ def judge_passes(migration: Migration) -> Migration:
 
 
 def progress_text(migration: Migration, *, is_narrow: bool = False) -> str:
-    """Describe what is known of the progress, such as `pass 4, 61 MiB left, about 0:02 to go`."""
+    """Describe what is known of the progress, such as `pass 4, 61 MiB left, about 0:02 left`."""
     if migration.preparation is Preparation.OPENING_DISKS:
         return f"waiting for QEMU on {migration.target} to start and open its disks"
     if migration.phase is not Phase.COPYING or migration.percent is None:
@@ -107,5 +107,5 @@ def progress_text(migration: Migration, *, is_narrow: bool = False) -> str:
     if migration.stalled:
         words.append("does not converge")
     elif time_left := estimate_time_left(migration):
-        words.append(f"{time_left.short if is_narrow else time_left.text} to go")
+        words.append(time_left.short if is_narrow else time_left.text)
     return ", ".join(words)

@@ -255,5 +255,5 @@ def _pace(items: Iterable[QueueItem]) -> _Pace | None:
 
 
 def _left_bytes(item: QueueItem) -> int | None:
-    left = item.migration.remaining_bytes if item.migration is not None else None
+    left = item.migration.unsent_bytes if item.migration is not None else None
     return item.memory_bytes if left is None else left

@@ -108,6 +108,8 @@ async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressP
         await printer.follow(partial(resume, backend, entry))
     except VmferryError as error:
         printer.print_text(f"that failed; {error}")
+        if error.ending:
+            printer.print_text(error.ending)
     except asyncio.CancelledError:
         if not await finish_after_hang_up(backend, journal, printer, of_other_runs):
             printer.print_text("detached: it remains unfinished until the next start")

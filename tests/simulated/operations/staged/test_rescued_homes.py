@@ -63,7 +63,7 @@ async def test_abort_names_the_constraint_that_it_has_removed(backend, journal):
     typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await wait_for_copy(backend)
     reports = await carry_out(rescue, backend, "web1", RescueMode.ABORT, journal)
-    assert reports[-1].text.endswith("; cli-prefer-web1 was removed")
+    assert "note: cli-prefer-web1 was removed" in [each.text for each in reports]
 
 
 async def test_guard_restores_the_home_of_a_vm_that_has_not_arrived(backend, journal):
