@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
 
 from msgspec import Struct
 from textual.content import Content
@@ -19,10 +18,10 @@ from backends.model.text import (
     rate_text,
 )
 from widgets.bars.graph import draw_graph
-from widgets.base.content import STYLES, styled
+from widgets.base.bar import draw_bar, shade
+from widgets.base.content import styled
 from widgets.base.lines import Span
 from widgets.base.marks import Tone
-from widgets.base.text import bar_parts
 
 TALLEST = 16
 """The most lines that one migration takes."""
@@ -32,9 +31,6 @@ _BOXED_FROM = 5
 _AIRY_FROM = 7
 """The lines for graphs from which two of them are left empty."""
 _STEPS = ("prepare", "copy", "switch over", "clean up")
-_DIMMEST = 50
-"""How bright the start of a bar and the foot of a graph are, in per cent."""
-_SHADES = 12
 _SHORTEST_BAR = 10
 _WIDE = 100
 _SMALL_GRAPH_CELLS = 12
@@ -71,22 +67,6 @@ class MigrationView(Struct, frozen=True):
         migration = self.migration
         has_figures = migration.percent is not None and not migration.preparation
         return migration.phase is Phase.COPYING and has_figures
-
-
-def draw_bar(percent: float | None, width: int, tone: Tone) -> Content:
-    """Draw the solid bar that only migrations have. It gets brighter toward its tip."""
-    filled, empty = bar_parts(percent, width)
-    edges = [len(filled) * step // _SHADES for step in range(_SHADES + 1)]
-    parts = [
-        (filled[start:end], _shade(tone, step, _SHADES))
-        for step, (start, end) in enumerate(pairwise(edges), 1)
-    ]
-    return Content.assemble(*parts, styled(empty, Tone.FAINT))
-
-
-def _shade(tone: Tone, step: int, steps: int) -> str:
-    """Return the style for one of so many steps, of which the last is the brightest."""
-    return f"{STYLES[tone]} {_DIMMEST + (100 - _DIMMEST) * step // steps}%"
 
 
 def summarize(view: MigrationView) -> list[Span]:
@@ -271,7 +251,7 @@ def _draw_graphs(view: MigrationView, tone: Tone, width: int, lines: int) -> lis
 def _shade_graph(rows: Sequence[str], tone: Tone, width: int) -> list[Content]:
     """Colour a graph, brightest at the top, and continue its foot to the full width."""
     lines = [
-        Content.styled(row, _shade(tone, len(rows) - number, len(rows)))
+        Content.styled(row, shade(tone, len(rows) - number, len(rows)))
         for number, row in enumerate(rows)
     ]
     lines[-1] += styled("⣀" * (width - len(rows[-1])), Tone.FAINT)
@@ -282,7 +262,7 @@ def _draw_box(
     title: Content, keys: Content, body: Sequence[Content], foot: Content, tone: Tone, width: int
 ) -> list[Content]:
     def border(text: str) -> Content:
-        return Content.styled(text, _shade(tone, 1, 4))
+        return Content.styled(text, shade(tone, 1, 4))
 
     keys = keys[1:] + " " if keys else keys
     title = title.truncate(max(1, width - keys.cell_length - 6), ellipsis=True)

@@ -17,10 +17,10 @@ from widgets.bars.migration import (
     LINES_IN_TROUBLE,
     TALLEST,
     MigrationView,
-    draw_bar,
     lay_out_migration,
     summarize,
 )
+from widgets.base.bar import draw_bar
 from widgets.base.content import styled
 from widgets.base.keymap import bound_key
 from widgets.base.lines import Span

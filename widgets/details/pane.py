@@ -32,7 +32,7 @@ from backends.model.text import (
     percent_text,
     rate_text,
 )
-from widgets.bars.migration import draw_bar
+from widgets.base.bar import draw_bar
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
 from widgets.base.marks import (
