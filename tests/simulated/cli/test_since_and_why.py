@@ -24,6 +24,16 @@ def night() -> ClusterHistory:
     return SimulatedBackend(4, 9, 1, 0, "night").record
 
 
+@pytest.fixture
+def in_the_evening(monkeypatch):
+    """Times of yesterday have a date, so that less fits on a screen."""
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", f"EVE{time.gmtime().tm_hour - 20:+}")
+        time.tzset()
+        yield
+    time.tzset()
+
+
 def test_since_tells_the_night_worst_first(
     vmferry: Callable[..., Ended], night: ClusterHistory
 ) -> None:
@@ -79,6 +89,7 @@ def test_why_of_a_stranger_is_refused(vmferry: Callable[..., Ended], night: Clus
     assert ended.code != 0 and "no VM or node 'nobody'" in ended.err
 
 
+@pytest.mark.usefixtures("in_the_evening")
 def test_why_of_now_begins_with_what_still_stands_in_the_way_and_then_the_outage(
     vmferry: Callable[..., Ended],
 ) -> None:
