@@ -17,11 +17,9 @@ from textual.theme import Theme
 _MISSING_GLYPHS = "●○◉◐◔◆△▽✖✔⚠⊘⊗‖⇄➜⇠⚑★◌◫◷▶▸▴▾✎…–╭╮╰╯━╸╌╎┏┓┗┛┃┠┨▁▂▃▅▆▇▏␣⇅‹›�↻"
 _REPLACEMENTS = "•o@%.♦^vx√!/X║↔→←¶*°≡t►►^v~.-┌┐└┘═─-|╔╗╚╝║╟╢__▄▄██│_↕<>?↨"
 _CONTROL_PICTURES = {0x2400 + code: "?" for code in range(0x22)}
-_BRAILLE = {0x2800 + dots: "▒" if dots.bit_count() > 3 else "." for dots in range(0x100)}
 CONSOLE_GLYPHS = {
     **dict(zip(map(ord, _MISSING_GLYPHS), _REPLACEMENTS, strict=True)),
     **_CONTROL_PICTURES,
-    **_BRAILLE,
 }
 """One cell for one cell."""
 

@@ -1,13 +1,10 @@
-"""Draws recent values as an area of Braille dots, two by four in each cell. Pure."""
+"""Draws recent values as an area of blocks, which more fonts have than Braille dots. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-_BLANK = 0x2800
-_LEFT_DOTS = (0x00, 0x40, 0x44, 0x46, 0x47)
-_RIGHT_DOTS = (0x00, 0x80, 0xA0, 0xB0, 0xB8)
-"""The bits for none to four dots of a column, from the bottom."""
+_EIGHTHS = " ▁▂▃▄▅▆▇█"
 _SHORTEST_AXIS = 12
 """The seconds that a graph has room for at first. That doubles whenever it is full."""
 
@@ -16,12 +13,11 @@ def draw_graph(values: Sequence[int | None], top: float, width: int, lines: int)
     """Return the lines of a graph that fills from the left, the top line first. The lines end with
     the newest value, so they may be shorter than `width`."""
     heights = [
-        0 if value is None else max(1, round(4 * lines * value / (top or 1)))
-        for value in _stretch(values, 2 * width)
+        0 if value is None else max(1, round(8 * lines * value / (top or 1)))
+        for value in _stretch(values, width)
     ]
-    pairs = list(zip(heights[::2], heights[1::2], strict=False))
     return [
-        "".join(_draw_cell(left - 4 * below, right - 4 * below) for left, right in pairs)
+        "".join(_EIGHTHS[max(0, min(8, height - 8 * below))] for height in heights)
         for below in reversed(range(lines))
     ]
 
@@ -40,8 +36,3 @@ def _stretch(values: Sequence[int | None], columns: int) -> list[float | None]:
         else:
             stretched.append(earlier + (later - earlier) * part / columns)
     return stretched
-
-
-def _draw_cell(left: int, right: int) -> str:
-    dots = _LEFT_DOTS[max(0, min(4, left))] | _RIGHT_DOTS[max(0, min(4, right))]
-    return chr(_BLANK + dots) if dots else " "

@@ -251,10 +251,10 @@ def _draw_graphs(view: MigrationView, tone: Tone, width: int, lines: int) -> lis
 def _shade_graph(rows: Sequence[str], tone: Tone, width: int) -> list[Content]:
     """Colour a graph, brightest at the top, and continue its foot to the full width."""
     lines = [
-        Content.styled(row, shade(tone, len(rows) - number, len(rows)))
+        Content.styled(row, shade(tone, 60 - 50 * number // len(rows)))
         for number, row in enumerate(rows)
     ]
-    lines[-1] += styled("⣀" * (width - len(rows[-1])), Tone.FAINT)
+    lines[-1] += Content.styled("▁" * (width - len(rows[-1])), shade(Tone.TEXT, 12))
     return lines
 
 
@@ -262,7 +262,7 @@ def _draw_box(
     title: Content, keys: Content, body: Sequence[Content], foot: Content, tone: Tone, width: int
 ) -> list[Content]:
     def border(text: str) -> Content:
-        return Content.styled(text, shade(tone, 1, 4))
+        return Content.styled(text, shade(tone, 60))
 
     keys = keys[1:] + " " if keys else keys
     title = title.truncate(max(1, width - keys.cell_length - 6), ellipsis=True)

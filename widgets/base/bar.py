@@ -10,8 +10,6 @@ from widgets.base.content import STYLES, styled
 from widgets.base.marks import Tone
 from widgets.base.text import bar_parts
 
-_DIMMEST = 50
-"""How bright the first shade is, in per cent."""
 _SHADES = 12
 
 
@@ -20,12 +18,12 @@ def draw_bar(percent: float | None, width: int, tone: Tone) -> Content:
     filled, empty = bar_parts(percent, width)
     edges = [len(filled) * step // _SHADES for step in range(_SHADES + 1)]
     parts = [
-        (filled[start:end], shade(tone, step, _SHADES))
+        (filled[start:end], shade(tone, 50 + 50 * step // _SHADES))
         for step, (start, end) in enumerate(pairwise(edges), 1)
     ]
     return Content.assemble(*parts, styled(empty, Tone.FAINT))
 
 
-def shade(tone: Tone, step: int, steps: int) -> str:
-    """Return the style for one of so many steps, of which the last is the brightest."""
-    return f"{STYLES[tone]} {_DIMMEST + (100 - _DIMMEST) * step // steps}%"
+def shade(tone: Tone, percent: int) -> str:
+    """Return the style of a tone at this brightness."""
+    return f"{STYLES[tone]} {percent}%"

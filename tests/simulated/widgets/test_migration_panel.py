@@ -73,7 +73,7 @@ def test_panel_shows_route_phase_figures_time_and_downtime(height):
     steps = "✔ prepare  ● copy  ○ switch over  ○ clean up"
     for fact in ("alpha ▇", "▁ bravo", "75%", steps, "2 GiB of 8 GiB", "1 GiB/s", "0:03", "300 ms"):
         assert fact in text
-    assert "⣀" in text or "⣶" in text, "the recent history"
+    assert any(block in text for block in "▂▃▄▅▆"), "the recent history"
     assert AT_TIMEOUT not in text
 
 
@@ -114,5 +114,5 @@ def test_migrations_share_the_free_lines(migrations, free_lines, heights):
 
 
 def test_graph_is_as_high_as_its_values_and_has_gaps_for_unknown_ones():
-    assert draw_graph([4, 4, None, 2, 2], top=4, width=12, lines=2) == ["⣿   ", "⣿  ⣿"]
+    assert draw_graph([4, 4, None, 2, 2], top=4, width=12, lines=2) == ["█   ", "█  █"]
     assert draw_graph([], top=0, width=12, lines=1) == [""]
