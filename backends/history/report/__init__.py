@@ -1,0 +1,1 @@
+"""A report in place of a cluster: an archive, a folder, a CIB or one scheduler input."""
