@@ -127,7 +127,7 @@ class NodeHistory(ClusterHistory):
                 found |= {f: Unknown(f"{f.name} of {node}: {error.what}") for f in some}
                 continue
             texts = pe_files.parse_fetch(answer.stdout)
-            found |= {file: _expanded(file, texts.get(file.name)) for file in some}
+            found |= {file: pe_files.expand_file(file, texts.get(file.name)) for file in some}
         return found
 
     async def current(self) -> tuple[bytes, float]:
@@ -292,16 +292,6 @@ class NodeHistory(ClusterHistory):
 
     async def _ask_scheduler(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
         return await self.site.ask(None, argv, stdin, timeout_s=moves.time_limit_s(stdin))
-
-
-def _expanded(file: PeFile, compressed: bytes | None) -> bytes | VmferryError:
-    what = f"{file.name} of {file.node}"
-    if compressed is None:
-        return BadAnswer(f"{what} is gone")
-    try:
-        return pe_files.expand(compressed, what)
-    except BadAnswer as error:
-        return error
 
 
 def _unreadable(moment: Moment, said: str) -> Unknown:

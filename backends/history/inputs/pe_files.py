@@ -82,6 +82,17 @@ def expand(compressed: bytes, what: str) -> bytes:
     return text
 
 
+def expand_file(file: PeFile, compressed: bytes | None) -> bytes | BadAnswer:
+    """The text of a file, or the error that says what is wrong with it."""
+    what = f"{file.name} of {file.node}"
+    if compressed is None:
+        return BadAnswer(f"{what} is gone")
+    try:
+        return expand(compressed, what)
+    except BadAnswer as error:
+        return error
+
+
 def by_date(files: Iterable[PeFile]) -> tuple[PeFile, ...]:
     return tuple(sorted(files, key=lambda file: (file.at, file.node, len(file.name), file.name)))
 
