@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from itertools import pairwise
 
@@ -15,6 +14,7 @@ from backends.history.record import ClusterHistory
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
 from backends.model.plan import Transition
+from backends.model.report import current_time
 from backends.model.text import all_of, moment_text
 from backends.pacemaker.xml import parse
 
@@ -89,7 +89,7 @@ def _find_gap(
     is_whole = is_all and begins_with_first_input(record) and not _begins_without(inputs[0], node)
     if not (is_whole or _shows_beginning(inputs, node, trace)):
         which = "Pacemaker's records" if is_all else "the records that vmferry reads"
-        return f"{which} only go back to {moment_text(inputs[0].at, time.time())}"
+        return f"{which} only go back to {moment_text(inputs[0].at, current_time())}"
     first = max(0, (trace.last_absence or 0) - 1)
     since = inputs[first].at if trace.last_absence else 0.0
     for file, why in record.damaged.items():
@@ -97,7 +97,9 @@ def _find_gap(
             return f"a record cannot be read ({why})"
     for name, at in list_overwritten(record):
         if at > since:
-            return f"{name} has overwritten its records from before {moment_text(at, time.time())}"
+            return (
+                f"{name} has overwritten its records from before {moment_text(at, current_time())}"
+            )
     if _has_lost_records(record, inputs[first:], node):
         return f"{node} may have been the DC, and has no records from that time"
     return None

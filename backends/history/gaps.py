@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterator
 
 from backends.history.record import ClusterHistory
+from backends.model.report import current_time
 from backends.model.text import moment_text
 from backends.model.timeline import Entry, Severity
 
@@ -33,10 +33,10 @@ def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | 
         yield EXPIRED, None, "Pacemaker has no records"
     if record.files and (oldest := record.files[0].at) > began:
         which = "the records that can be read" if record.unreachable else "Pacemaker's records"
-        yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, time.time())}"
+        yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, current_time())}"
     for node, at in list_overwritten(record):
         if at > max(began, record.files[0].at):
-            first = moment_text(at, time.time())
+            first = moment_text(at, current_time())
             yield EXPIRED, node, f"{node} has overwritten its records from before {first}"
 
 
@@ -76,7 +76,7 @@ def no_events_text(
 
 
 def _period_text(began: float, ended: float | None) -> str:
-    now = time.time()
+    now = current_time()
     if ended is None:
         return f"since {moment_text(began, now)}"
     return f"between {moment_text(began, now)} and {moment_text(ended, now)}"

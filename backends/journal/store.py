@@ -44,6 +44,7 @@ from backends.journal.results import MigrationResults
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import BadConfiguration
 from backends.model.meaning import Meaning
+from backends.model.report import Viewing
 
 __all__ = ["Closed", "Intent", "Journal", "JournalEntry", "NotResumable", "Note"]
 
@@ -189,7 +190,10 @@ class Journal:
 
     @classmethod
     def default(cls) -> Self:
-        """Return the journal in the user's state directory."""
+        """Return the journal in the user's state directory. A report gets one that is always empty,
+        because its cluster may have the name of a live one."""
+        if Viewing.report is not None:
+            return cls(Path(os.devnull))
         return cls(platformdirs.user_state_path("vmferry") / "acts")
 
     def create_entry(self, intent: Intent, cluster: Cluster | None = None) -> JournalEntry:

@@ -6,12 +6,13 @@ Source: `iso8601.c`, `strings.c` and `rules.c` of 2.1.5 and 3.0.0.
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Mapping
 from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
 
 from msgspec import Struct, field
+
+from backends.model.report import current_time
 
 HOUR_S = 3600
 
@@ -22,7 +23,7 @@ class Clock(Struct, frozen=True):
     """The cluster's time. `now_s`: epoch seconds. `offset_s`: how far its nodes' time zone is ahead
     of UTC; `None` if unknown."""
 
-    now_s: float = field(default_factory=time.time)
+    now_s: float = field(default_factory=current_time)
     offset_s: int | None = None
 
     @property

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sys
-import time
 from functools import partial
 
 import click
 
 from backends.model.errors import BadConfiguration
 from backends.model.replace import replace
+from backends.model.report import current_time
 from tui.cli.config import advise_cluster
 from tui.cli.context import takes_hosts
 from tui.cli.options import Command
@@ -55,7 +55,7 @@ def moment_of(at: str | None) -> float | None:
         return None
     from tui.cli.times import parse_time
 
-    return parse_time(at, time.time())
+    return parse_time(at, current_time())
 
 
 def need_terminal(what: str = "the board") -> None:

@@ -104,6 +104,8 @@ def _names(ctx: click.Context, *, needs_domains: bool) -> Names:
         if each is not None:
             options = given_options(each.params).after(options)
     target = resolve(options)
+    if target.report is not None:
+        return {}  # Reading it would take too long for a key.
     name = hashlib.sha256("\n".join(target.hosts).encode()).hexdigest()[:16]
     file = _directory() / f"{name}.json"
     if not file.exists() or time.time() - file.stat().st_mtime > FRESH_S:

@@ -44,7 +44,7 @@ import re
 import tomllib
 from os.path import isfile
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import click
 import msgspec
@@ -56,6 +56,11 @@ from backends.model.migration import DEFAULT_POLICY, MigrationPolicy, parse_paus
 from backends.model.other_cib import OtherCib
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agent
+from tui.cli.report_names import names_file
+from tui.cli.ssh_hosts import configured_hosts
+
+if TYPE_CHECKING:
+    from backends.history.report.contents import ReportContents
 
 T = TypeVar("T")
 
@@ -136,6 +141,10 @@ class Target(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...] = ()
     name: str | None = None
     """The cluster's name in the configuration file."""
+    report: Path | None = None
+    """The file or folder that is shown in place of a cluster."""
+    contents: ReportContents | None = None
+    """Of that report, once `Session.prepare` has read it."""
     read_only: bool = False
     other_cib: OtherCib | None = None
     """What this machine's tools read instead of the live CIB. Nothing may be changed then."""
@@ -181,7 +190,7 @@ def known_clusters(path: Path | None) -> tuple[str, ...]:
 
 def advise_cluster(options: Options, fix: str | None) -> str | None:
     """Return how to choose a cluster if this machine was asked for lack of one, or else `fix`."""
-    if resolve(options).hosts:
+    if options.hosts or resolve(options).hosts:
         return fix
     if not (names := known_clusters(options.config)):
         others = "`vmferry HOST` opens a cluster over SSH, and `vmferry demo` a simulated one"
@@ -196,14 +205,17 @@ def resolve(options: Options) -> Target:
     Raises `BadConfiguration`, and `click.UsageError` when a HOST and a cluster are both given.
     """
     if options.hosts and options.cluster:
-        raise click.UsageError("give either a HOST or -c NAME, not both")
+        given = "a report" if names_file(options.hosts[0]) else "a HOST"
+        raise click.UsageError(f"give either {given} or -c NAME, not both")
     if "" in options.hosts:
         raise click.UsageError("a HOST is empty")
     path = options.config or default_path()
     configuration = _load_configuration(options, path)
     name, entry = _choose_cluster(options, configuration, path)
+    report = _find_report(options, configuration)
     return Target(
-        hosts=entry.hosts,
+        hosts=() if report else entry.hosts,
+        report=report,
         name=name,
         read_only=options.read_only or configuration.read_only or entry.read_only,
         user=options.user or entry.user,
@@ -221,6 +233,21 @@ def resolve(options: Options) -> Target:
         keys=configuration.keys,
         other_clusters=tuple(each for each in configuration.clusters if each != name),
     )
+
+
+def _find_report(options: Options, configuration: Configuration) -> Path | None:
+    """Return the report among the HOST arguments. A configured host keeps its name."""
+    files = [word for word in options.hosts if names_file(word)]
+    if not files:
+        return None
+    hosts = set(configured_hosts(options.ssh_config))
+    for table in configuration.clusters.values():
+        if isinstance(listed := table.get("hosts"), list):
+            hosts.update(map(str, listed))
+    files = [word for word in files if word not in hosts]
+    if files and len(options.hosts) > 1:
+        raise click.UsageError(f"{files[0]} is a report, so give no other HOST or file with it")
+    return _expand_home(files[0]) if files else None
 
 
 def _load_configuration(options: Options, path: Path) -> Configuration:

@@ -15,6 +15,11 @@ if TYPE_CHECKING:
 
 def connect_live(target: Target) -> Backend:
     """The backend of a cluster. Without hosts, it starts from this machine and not over SSH."""
+    if target.report is not None:
+        from backends.history.report.backend import ReportBackend
+
+        return ReportBackend(connect_past(target))
+
     from backends.clusters.live.backend import LiveBackend
     from backends.clusters.ssh.import_asyncssh import import_asyncssh
     from backends.pacemaker.agents import Agents
@@ -39,6 +44,11 @@ def connect_past(target: Target) -> ClusterHistory:
     from backends.history.remote import NodeHistory
     from backends.pacemaker.agents import Agents
 
+    if target.report is not None:
+        from backends.history.report.history import ReportHistory
+
+        assert target.contents is not None
+        return ReportHistory(target.contents, Agents(target.agents))
     host_pool = HostPool(target.hosts, _login(target), CommandLog())
     return NodeHistory(SshHistorySource(lambda: host_pool), Agents(target.agents))
 

@@ -12,6 +12,7 @@ from typing import NoReturn
 import click
 
 from backends.model.errors import VmferryError
+from backends.model.report import Viewing
 from tui.cli.connect import connect_live, connect_past
 from tui.cli.exits import ExitCode, exit_code
 from tui.cli.group import COMMANDS, vmferry
@@ -68,6 +69,8 @@ def run_command_line(
         from tui.bugs import describe_bug, save_bug  # late: it would slow down each start
 
         return _fail(args, describe_bug(error), save_bug(error), ExitCode.FAILED)
+    finally:
+        Viewing.report = None
 
 
 def _fail(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import time
 from collections.abc import Callable, Sequence
 from functools import partial
 
 from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.journal.store import Journal
+from backends.model.report import current_time
 from tui.app import VmferryApp
 from tui.cli.config import Target
 from tui.cli.exits import ExitCode
@@ -31,7 +31,7 @@ def show_board(
     backend: Backend,
     target: Target,
     journal: Journal | None = None,
-    clock: Callable[[], float] = time.time,
+    clock: Callable[[], float] = current_time,
     at: float | None = None,
     app_class: Callable[..., VmferryApp] = VmferryApp,
     advise_cluster: Callable[[str | None], str | None] | None = None,

@@ -13,6 +13,8 @@ from typing import Any, NamedTuple
 
 import click
 
+from backends.model.report import Viewing
+
 STDOUT = 1
 STDERR = 2
 
@@ -77,6 +79,9 @@ def colours() -> bool | None:
 
 def emit(document: Mapping[str, object]) -> None:
     """Print one JSON object on a line of stdout. It is pure ASCII, without control characters."""
+    if (report := Viewing.report) is not None:
+        about = {"name": report.name, "ended_at": report.ended_at, "warnings": report.warnings}
+        document = {**document, "report": about}
     click.echo(json.dumps(document, allow_nan=False))
 
 

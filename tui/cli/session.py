@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import click
@@ -14,8 +15,9 @@ from msgspec import Struct, field
 from backends.aio.limits import Pace
 from backends.model.errors import BadConfiguration
 from backends.model.keys import use_keys
-from backends.model.other_cib import find_other_cib
+from backends.model.other_cib import VARIABLES, find_other_cib
 from backends.model.replace import replace
+from backends.model.report import OpenReport, Viewing, needs_cluster
 from tui.cli.config import Options, Target, resolve
 from tui.cli.logfile import log_to
 from tui.cli.output import Tone, say
@@ -37,9 +39,10 @@ class Session(Struct, frozen=True):
     began: float = field(default_factory=lambda: time.monotonic())
     """When the program started."""
 
-    def prepare(self) -> Target:
+    def prepare(self, *, live_for: str | None = None) -> Target:
         """Read the configuration, start the log, and set the time limits.
 
+        A report is read now, or `Refused` if `live_for` names a command that needs the nodes.
         Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
         """
         if self.is_demo and (self.options.hosts or self.options.cluster):
@@ -51,7 +54,28 @@ class Session(Struct, frozen=True):
             use_keys(target.keys)
         if self.is_demo:
             return replace(target, name="demo", hooks=())  # Nobody is paged for a simulation.
-        return _apply_environment(target)
+        Viewing.report = None
+        if target.report is None:
+            return _apply_environment(target)
+        if live_for is not None:
+            raise needs_cluster(f"`vmferry {live_for}`")
+        return _open_report(target, target.report)
+
+
+def _open_report(target: Target, path: Path) -> Target:
+    """Read the report, stop the clock at its end, and say what is shown."""
+    from backends.history.report.reader import read_report
+    from backends.history.report.tools import find_limitation, read_empty_cib
+
+    for variable in VARIABLES:
+        os.environ.pop(variable, None)
+    contents = read_report(path)
+    limitation = find_limitation(contents.cib, read_empty_cib())
+    Viewing.report = OpenReport(contents.name, contents.ended_at, contents.damage, limitation)
+    say(f"{Viewing.report.text}, not a live cluster", Tone.WARNING, err=True)
+    for warning in Viewing.report.warnings:
+        say(f"! {warning}", Tone.WARNING, err=True)
+    return replace(target, name=contents.name, contents=contents, hooks=())
 
 
 def _apply_environment(target: Target) -> Target:

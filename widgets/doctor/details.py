@@ -11,6 +11,7 @@ from textual.content import Content
 from backends.doctor.text import by_what_was_seen, first_fix_lines
 from backends.model.findings import TROUBLE, Finding, Report
 from backends.model.keys import own_key
+from backends.model.report import current_time
 from backends.model.text import moment_text
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import keyed
@@ -68,7 +69,7 @@ def _finding(entry: Entry, report: Report, found: Examination) -> Iterator[Conte
 
 
 def _since(found: Examination) -> str:
-    return moment_text(found.before, found.at if found.at is not None else time.time())
+    return moment_text(found.before, found.at if found.at is not None else current_time())
 
 
 def _seen_lines(findings: Sequence[Finding], *, with_check: bool) -> Iterator[Content]:

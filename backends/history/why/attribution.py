@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
 
@@ -23,6 +22,7 @@ from backends.journal.authorship import credit
 from backends.journal.format import Note
 from backends.journal.store import Journal
 from backends.model.replace import replace
+from backends.model.report import current_time
 from backends.model.timeline import Entry, Severity, outages
 
 EventFilter = Callable[[Entry], bool]
@@ -67,7 +67,7 @@ async def read_events(
     """The events of these inputs, with exact times and real errors from the logs. `journal`
     tells which changes were vmferry's."""
     vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
-    since = inputs[0].at - NOTICED_S if inputs else time.time()
+    since = inputs[0].at - NOTICED_S if inputs else current_time()
     ends, logged = await asyncio.gather(
         record.guest_ends(tuple(vms.values())), record.logged_times(since)
     )

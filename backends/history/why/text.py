@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
 
 from backends.analysis.remedies import fix_for
@@ -10,6 +9,7 @@ from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENC
 from backends.model.explanation import Alternative, Explanation, Remainder
 from backends.model.keys import own_key
 from backends.model.plan import Action
+from backends.model.report import current_time
 from backends.model.text import moment_text, span_text, with_reason
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
@@ -213,7 +213,7 @@ def author(entry: Entry) -> str:
 
 def waiting_text(outage: Outage, now: float | None = None) -> str:
     """Describe a VM whose node is lost but not fenced yet. Its guest may still run there."""
-    began = moment_text(outage.began, time.time() if now is None else now)
+    began = moment_text(outage.began, current_time() if now is None else now)
     return (
         f"{outage.vm} was on {outage.node}, which was lost at {began}: Pacemaker starts it "
         f"elsewhere once {outage.node} has been fenced. Do not start it by hand before that"
@@ -223,7 +223,7 @@ def waiting_text(outage: Outage, now: float | None = None) -> str:
 def outage_text(outage: Outage, now: float | None = None) -> str:
     """Describe an outage, such as `web1 was rebooted and was down for 42 s, from 21:24:31 to
     21:25:13`. `now`: epoch seconds; times of another day have their date."""
-    now = time.time() if now is None else now
+    now = current_time() if now is None else now
     what = _WHAT[outage.kind].format(node=outage.node or "its node")
     began = moment_text(outage.began, now)
     if outage.ended is None and outage.kind is OutageKind.NOT_STARTED:
@@ -243,7 +243,7 @@ def doubts_about(outage: Outage) -> Iterator[str]:
     elif outage.began_by is not None:
         yield (
             f"whether {outage.node} was dead or only cut off: {outage.vm} may have run until the "
-            f"fencing at {moment_text(outage.began_by, time.time())}"
+            f"fencing at {moment_text(outage.began_by, current_time())}"
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Mapping
 
@@ -15,6 +14,7 @@ from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
+from backends.model.report import current_time
 from backends.model.text import all_of, any_of, moment_text, some_of
 from backends.operations.workflows.fence_test import read_last_fencings
 from tui.cli.context import run, takes_hosts
@@ -45,8 +45,8 @@ def audit(session: Session, pairs: bool, as_json: bool) -> int:
     if as_json:
         emit(audit_document(found, fenced, cluster=name))
     else:
-        _show(found, time.time())
-        _show_fencings(fenced, time.time())
+        _show(found, current_time())
+        _show_fencings(fenced, current_time())
     return ExitCode.DONE if found.is_survived else ExitCode.FAILED
 
 

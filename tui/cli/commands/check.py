@@ -69,7 +69,8 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
     name = session.options.cluster
     deadline = asyncio.get_running_loop().time() + timeout_s
     try:
-        target = replace(session.prepare(), read_only=True, may_ask=False, is_brief=True)
+        target = session.prepare(live_for="check")
+        target = replace(target, read_only=True, may_ask=False, is_brief=True)
         name = target.title
         if target.other_cib is not None and target.other_cib.is_copy:
             return _unknown(name, f"{target.other_cib.text} — {target.other_cib.fix}")

@@ -25,7 +25,7 @@ def console(session: Session, vm: str) -> int:
 
     Nothing reaches the guest until you press t. Ctrl-G stops typing, and Esc closes the console.
     """
-    target = session.prepare()
+    target = session.prepare(live_for="console")
     need_terminal("a console")
     from tui.cli.launcher import show_board
     from tui.console import ConsoleApp

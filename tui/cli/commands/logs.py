@@ -100,7 +100,7 @@ def logs(
         level=Level[level.upper()],
         sources=tuple(map(Source, source)) or tuple(Source),
     )
-    target = session.prepare()
+    target = session.prepare(live_for="logs")
     through = _with_hosts(target, nodes)
     printer = _Printer(as_json=as_json, follow=follow, now=now)
     only = LogFilter(vm=vm, text=grep)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 
 import click
 
@@ -15,6 +14,7 @@ from backends.history.why.attribution import explain_timeline
 from backends.history.why.text import author
 from backends.journal.store import Journal
 from backends.model.replace import replace
+from backends.model.report import current_time
 from backends.model.text import moment_text
 from backends.model.timeline import Entry, Severity
 from tui.cli.context import run, takes_hosts
@@ -22,6 +22,7 @@ from tui.cli.exits import ExitCode
 from tui.cli.formats.history import since_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.report_names import names_file
 from tui.cli.session import Session
 from tui.cli.times import looks_like_time, parse_time
 
@@ -54,11 +55,11 @@ def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
     TIME is written like 02:13, 'yesterday 21:40', -3h, or 2026-11-28T02:13. The default is -12h.
     The exit code is 3 if no event was found and the records of the DC are out of reach.
     """
-    if not looks_like_time(time_):
+    if names_file(time_) or not looks_like_time(time_):
         hosts = (time_, *session.options.hosts)
         session, time_ = replace(session, options=replace(session.options, hosts=hosts)), DEFAULT
-    began = parse_time(time_, time.time())
     record = session.connect_past(session.prepare())
+    began = parse_time(time_, current_time())
     entries = run(_query(record, began))
     if as_json:
         emit(since_document(began, record, entries))
@@ -98,7 +99,7 @@ def print_missing_records(record: ClusterHistory, began: float) -> None:
 
 
 def _print_entry(entry: Entry, depth: int = 0, *, whole: bool = False) -> None:
-    moment = moment_text(entry.at, time.time())
+    moment = moment_text(entry.at, current_time())
     say(f"{'  ' * depth}{moment}  {entry.text}{author(entry)}", TONE[entry.severity])
     effects = entry.effects if whole else most_severe(entry.effects, _EFFECTS)
     for effect in effects:

@@ -58,7 +58,7 @@ def undo(session: Session, given: ChangeOptions, only_list: bool, number: int) -
     VMs that were moved together move back together. --list says what cannot be undone, and why.
     """
     if only_list:
-        return run(_list(session.connect(session.prepare()), as_json=given.as_json))
+        return run(_list(session.connect(session.prepare(live_for="undo")), as_json=given.as_json))
     return invoke(session, given, "undo", partial(_undo, number))
 
 

@@ -48,7 +48,7 @@ _TONE = {
 @takes_hosts
 def watch(session: Session, as_json: bool) -> int:
     """Print a line for each event, until Ctrl-C."""
-    target = session.prepare()
+    target = session.prepare(live_for="watch")
     for error in hook_errors(target.hooks):
         say(f"! {error}", Tone.WARNING, err=True)
     hooks = Hooks(target.hooks, target.title, lambda what: say(f"! {what}", Tone.WARNING, err=True))

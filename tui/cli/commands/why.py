@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
@@ -32,6 +31,7 @@ from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, Placement
 from backends.model.findings import Report
 from backends.model.names import resolve, vm_names
 from backends.model.replace import replace
+from backends.model.report import current_time
 from backends.model.text import with_reason
 from backends.operations.supervising.rescue.own_abort import with_own_abort
 from tui.cli.completion import names_of
@@ -73,17 +73,18 @@ def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: 
     --at, the one around TIME. The answers come from Pacemaker's own records and scheduler; nothing
     is changed.
     """
-    now = time.time()
+    target = session.prepare()
+    now = current_time()
     screen = Screenful(verbose=verbose)
     if at is None:
-        backend = session.connect(session.prepare())
+        backend = session.connect(target)
         backend.accepts_shutdown = True
         run(_of_now(backend, subject, now - LOOKS_BACK_S, screen, as_json=as_json))
         screen.finish()
         require_pacemaker(backend.cluster)
         return ExitCode.DONE
     then = parse_time(at, now)
-    record = session.connect_past(session.prepare())
+    record = session.connect_past(target)
     explanation = run(_explain(record, subject, then))
     began = then - BEFORE_S
     if as_json:
@@ -174,7 +175,7 @@ def _state_parts(
     if now.text in screen.printed.splitlines() and (now.reasons or now.places):
         now = replace(now, text="placement:")
     state = placement_parts(now, verbose=screen.verbose)
-    summary = summary_parts(omit_offered(past, causes), screen.printed, time.time())
+    summary = summary_parts(omit_offered(past, causes), screen.printed, current_time())
     if past.failures or (past.outage is not None and past.outage.vm == now.subject):
         return [*summary, *state]
     return [*state, *summary]
@@ -193,7 +194,7 @@ def _record_parts(
     if record.files and not verbose:
         began = max(began, record.files[0].at)
     yield from _missing_parts(record, began)
-    yield from history_parts(explanation, time.time(), verbose=verbose)
+    yield from history_parts(explanation, current_time(), verbose=verbose)
     if explanation.event is not None or explanation.since is None or not record.files:
         return
     oldest = record.files[0].at

@@ -137,7 +137,7 @@ def invoke(
     `wait_s`: how long to wait for a host that is booting.
     `within_s`: the time that is left for a command with a deadline, which needs no Pacemaker.
     """
-    target = session.prepare()
+    target = session.prepare(live_for=None if given.dry_run else command)
     if target.other_cib is not None and not given.dry_run:
         raise Refused(
             f"while {target.other_cib.variable} is set, {command} could still act on real nodes",
