@@ -493,7 +493,10 @@ def _group_targets(
 
 
 def _refusals(cluster: Cluster, vms: Sequence[str], nodes: Sequence[str]) -> dict[str, Verdict]:
-    """The verdicts for which the scheduler need not be asked. Raises `Unknown`."""
+    """The verdicts for which the scheduler need not be asked. Raises `Unknown`, and `Refused` if
+    it is not known where the VMs run."""
+    if cluster.limitation:
+        raise Refused(cluster.limitation)
     for vm in vms:
         if cluster.vm(vm) is None:
             known = ", ".join(sorted(vm.id for vm in cluster.vms)[:20]) or "none"

@@ -26,7 +26,13 @@ from backends.analysis.health.events import Event
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.errors import BadConfiguration, ClusterStopped, NotACluster, VmferryError
+from backends.model.errors import (
+    BadConfiguration,
+    ClusterStopped,
+    NotACluster,
+    Unreachable,
+    VmferryError,
+)
 from backends.model.keys import use_keys
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.prompts import Prompt
@@ -276,7 +282,9 @@ class VmferryApp(App[None]):
             async for cluster in self.backend.states():
                 self.post_message(ClusterUpdated(cluster))
         except VmferryError as error:
-            if self.advise_cluster and isinstance(error, NotACluster | ClusterStopped):
+            if self.advise_cluster and isinstance(
+                error, NotACluster | ClusterStopped | Unreachable
+            ):
                 error.fix = self.advise_cluster(error.fix)
             self.post_message(ConnectFailed(error))
 

@@ -44,6 +44,8 @@ _NOT_SIMPLY_RUNNING = {
 def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> PlacementReasons:
     """`scores` are by node; `None` if the scheduler could not be asked. Then only nodes are listed
     for which there are other reasons."""
+    if cluster.limitation:
+        return PlacementReasons(vm.id, f"it is not known whether {vm.id} runs", ())
     nodes = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
     every = [_place(cluster, vm, node, scores) for node in nodes]
     every.sort(key=lambda place: -_rank(place))
@@ -79,6 +81,8 @@ def of_node(cluster: Cluster, node: Node, power: Power | None = None) -> Placeme
         state = power.describe_node(node.name) or node_state_text(node.state)
         reason = "no VM runs there until the cluster has been started"
         return PlacementReasons(node.name, f"{node.name} is {state}", (reason,))
+    if cluster.limitation:
+        return PlacementReasons(node.name, f"{node.name} is {node_state_text(node.state)}", ())
     there = sum(vm.node == node.name for vm in cluster.vms)
     text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
     closed = why_no_vm_starts(node.state)

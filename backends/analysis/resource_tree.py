@@ -169,11 +169,12 @@ class _Tree:
     def _other(self, resource: Resource) -> TreeItem:
         members = self.below(resource.id)
         is_device = resource.is_fence_device
+        own_state = ResourceState.UNKNOWN if self._cluster.limitation else _state(resource)
         return TreeItem(
             id=resource.id,
             kind=_FENCE_DEVICE if is_device else resource.kind.value,
             agent=resource.agent,
-            state=_common_state(members) if members else _state(resource),
+            state=_common_state(members) if members else own_state,
             places=_places(resource) or _places_of(members),
             managed=resource.managed and all(member.managed for member in members),
             maintenance=resource.maintenance,

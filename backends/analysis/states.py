@@ -12,6 +12,7 @@ _NODE_WORDS = {
     NodeState.STANDBY: "in standby",
     NodeState.MAINTENANCE: "in maintenance mode",
     NodeState.PENDING: "joining the cluster",
+    NodeState.UNKNOWN: "in an unknown state",
 }
 _AS_A_REASON = {
     NodeState.PENDING: "still joining the cluster",

@@ -276,6 +276,8 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     weighed = weigh(context, relevant(context, allowed, everywhere))
     linked = list(link_causes(weighed))
     findings = [*_absent(context), *keep_protective_bans(context.cluster, linked)]
+    if context.cluster.report:  # Without the domains, it is not known what is in use.
+        findings = [each for each in findings if each.state is not State.NOT_USED]
     findings.sort(key=lambda each: (each.state.rank, each.cause is not None, each.topic.rank))
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]

@@ -68,6 +68,8 @@ async def assess_mobility(
         for vm, verdict in by_standby(cluster, node, actions).items():
             found[vm] = mobility_of(cluster, verdict, report)
     found |= await _second_looks(backend, cluster, found, report)
+    if cluster.report:  # Only the nodes could tell whether these migrations would work.
+        found |= {vm: UNKNOWN for vm, each in found.items() if each.kind is MobilityKind.LIVE}
     starting = (vm for vm in cluster.vms if vm.state is VMState.STARTING)
     return found | {vm.id: from_configuration(vm) for vm in starting}
 

@@ -12,6 +12,7 @@ from backends.model.errors import Refused, Unknown
 from backends.model.findings import Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.replace import replace
+from backends.model.report import Viewing
 from backends.model.timeline import HistoryPosition
 
 
@@ -56,7 +57,7 @@ class PastBackend(Backend):
     async def go(self, at: float) -> None:
         """Show another moment. Raises `Unknown`, and what `predict` raises."""
         moment = await self.record.moment(at)
-        cluster = await self.record.cluster(moment)
+        cluster = replace(await self.record.cluster(moment), report=Viewing.report)
         self._moment = moment
         stale = tuple(StaleSource("the record", node, at, why) for node, why in self._unreachable())
         place = self.record.files.index(moment.decision.file) + 1 if moment.decision.file else 0

@@ -18,6 +18,7 @@ from msgspec import Struct
 from backends.model.cluster_shell import ClusterShell
 from backends.model.daemons import Daemons
 from backends.model.record import Record
+from backends.model.report import OpenReport
 from backends.model.resources import FailCount, Resource
 from backends.model.shutdown import NO_SHUTDOWN, Shutdown
 from backends.model.timeline import HistoryPosition
@@ -31,6 +32,8 @@ class NodeState(StrEnum):
     PENDING = "pending"
     UNCLEAN = "unclean"
     OFFLINE = "offline"
+    UNKNOWN = "unknown"
+    """Only in a report whose CIB has no status."""
 
 
 LOST = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE, NodeState.PENDING})
@@ -525,7 +528,19 @@ class Cluster:
     stale: tuple[StaleSource, ...] = ()
     history_position: HistoryPosition | None = None
     """Where in the history a past state is; `None` for the present."""
+    report: OpenReport | None = None
+    """The report that this state comes from; `None` for a live cluster."""
     taken_at: float = field(default=0.0, compare=False)
+
+    @property
+    def limitation(self) -> str | None:
+        """Why the state of the resources is not known, if a report does not tell it."""
+        return self.report.limitation if self.report else None
+
+    @property
+    def is_live(self) -> bool:
+        """Whether the nodes can be asked about this state."""
+        return self.history_position is None and self.report is None
 
     @cached_property
     def _nodes_by_name(self) -> Mapping[str, Node]:

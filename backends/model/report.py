@@ -8,8 +8,6 @@ from msgspec import Struct
 
 from backends.model.errors import Refused
 
-NOT_IN_REPORT = "a report does not have this information"
-
 
 class OpenReport(Struct, frozen=True):
     """`ended_at`: in epoch seconds. `damage`: a sentence for each thing that could not be read.

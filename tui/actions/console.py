@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from backends.console import GuestConsole
 from backends.model.cluster import Cluster
+from backends.model.report import needs_cluster
 from tui.action import ActionSpec, Scope
 from tui.session.runner import NO_VM, ActionRunner
 from widgets.base.selection import Selection
@@ -32,11 +33,13 @@ class ConsoleAction:
         self._terminals: OrderedDict[str, GuestTerminal] = OrderedDict()
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return cluster.history_position is None and chosen.vm is not None
+        return cluster.is_live and chosen.vm is not None
 
     def objection(self, chosen: Selection) -> str | None:
         if self._runner.backend.cluster.history_position is not None:
             return "no console while viewing the past"
+        if self._runner.backend.cluster.report:
+            return needs_cluster("a console").what
         return None if self._runner.selected_vm(chosen) is not None else NO_VM
 
     def begin(self, chosen: Selection) -> None:

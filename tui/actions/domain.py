@@ -9,6 +9,7 @@ from textual.content import Content
 from backends.guest import read_xml
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
+from backends.model.report import needs_cluster
 from tui.action import ActionSpec, Scope
 from tui.session.runner import NO_VM, ActionRunner
 from widgets.base.selection import Selection
@@ -29,13 +30,17 @@ class DomainAction:
         self._runner = runner
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return cluster.history_position is None and chosen.vm is not None
+        return cluster.is_live and chosen.vm is not None
 
     def objection(self, chosen: Selection) -> str | None:
+        if self._runner.backend.cluster.report:
+            return needs_cluster("a domain's XML").what
         return NO_VM if chosen.vm is None else None
 
     def begin(self, chosen: Selection) -> None:
-        if (vm := self._runner.vm_or_warn(chosen)) is not None:
+        if objection := self.objection(chosen):
+            self._runner.warn(objection)
+        elif (vm := self._runner.vm_or_warn(chosen)) is not None:
             self._runner.ui.run_in_background("domain", partial(self._show, vm), exclusive=True)
 
     async def _show(self, vm: VM) -> None:

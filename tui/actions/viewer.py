@@ -11,6 +11,7 @@ from backends.model.access import Access
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import CommandFailed, VmferryError
 from backends.model.replace import replace
+from backends.model.report import needs_cluster
 from backends.viewer.command import Listener, build_command, find_listener, list_missing_settings
 from backends.viewer.relay import require_relay
 from backends.viewer.window import find_obstacle, show_window
@@ -43,11 +44,13 @@ class ViewerAction:
         self._backend = runner.backend
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return cluster.history_position is None and chosen.vm is not None
+        return cluster.is_live and chosen.vm is not None
 
     def objection(self, chosen: Selection) -> str | None:
         if self._backend.cluster.history_position is not None:
             return "no console while viewing the past"
+        if self._backend.cluster.report:
+            return needs_cluster("a console").what
         vm = self._runner.selected_vm(chosen)
         if vm is None:
             return NO_VM

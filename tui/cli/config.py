@@ -41,8 +41,9 @@ from __future__ import annotations
 
 import codecs
 import re
+import shlex
 import tomllib
-from os.path import isfile
+from os.path import isfile, lexists
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
@@ -188,10 +189,19 @@ def known_clusters(path: Path | None) -> tuple[str, ...]:
     return tuple(configuration.clusters) if configuration else ()
 
 
+def advise_on_folder(options: Options, fix: str | None) -> str | None:
+    """Add to `fix` how to open a file or folder that has the name of a HOST that has failed."""
+    for word in options.hosts:
+        if lexists(word) and not names_file(word):
+            hint = f"to open {word} as a report, write ./{shlex.quote(word)}"
+            return f"{hint}. If it is a host, {fix}" if fix else hint
+    return fix
+
+
 def advise_cluster(options: Options, fix: str | None) -> str | None:
     """Return how to choose a cluster if this machine was asked for lack of one, or else `fix`."""
     if options.hosts or resolve(options).hosts:
-        return fix
+        return advise_on_folder(options, fix)
     if not (names := known_clusters(options.config)):
         others = "`vmferry HOST` opens a cluster over SSH, and `vmferry demo` a simulated one"
         return f"{fix}. {others}" if fix else others

@@ -5,12 +5,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from backends.model.report import Viewing
 from tui.cli.config import Target
 
 if TYPE_CHECKING:
     from backends.backend import Backend
     from backends.clusters.ssh import Login
     from backends.history.record import ClusterHistory
+    from backends.history.report.history import ReportHistory
 
 
 def connect_live(target: Target) -> Backend:
@@ -18,7 +20,7 @@ def connect_live(target: Target) -> Backend:
     if target.report is not None:
         from backends.history.report.backend import ReportBackend
 
-        return ReportBackend(connect_past(target))
+        return ReportBackend(_read_history(target))
 
     from backends.clusters.live.backend import LiveBackend
     from backends.clusters.ssh.import_asyncssh import import_asyncssh
@@ -38,19 +40,28 @@ def connect_live(target: Target) -> Backend:
 
 def connect_past(target: Target) -> ClusterHistory:
     """The history that the cluster's nodes have recorded."""
+    if target.report is not None:
+        return _read_history(target)
+
     from backends.clusters.live.history import SshHistorySource
     from backends.clusters.ssh import HostPool
     from backends.command_log import CommandLog
     from backends.history.remote import NodeHistory
     from backends.pacemaker.agents import Agents
 
-    if target.report is not None:
-        from backends.history.report.history import ReportHistory
-
-        assert target.contents is not None
-        return ReportHistory(target.contents, Agents(target.agents))
     host_pool = HostPool(target.hosts, _login(target), CommandLog())
     return NodeHistory(SshHistorySource(lambda: host_pool), Agents(target.agents))
+
+
+def _read_history(target: Target) -> ReportHistory:
+    from backends.history.report.history import ReportHistory
+    from backends.history.report.limited import LimitedHistory
+    from backends.pacemaker.agents import Agents
+
+    assert target.contents is not None and Viewing.report is not None
+    if limitation := Viewing.report.limitation:
+        return LimitedHistory(target.contents, Agents(target.agents), limitation)
+    return ReportHistory(target.contents, Agents(target.agents))
 
 
 def _login(target: Target) -> Login:

@@ -7,16 +7,18 @@ import signal
 import sys
 from collections.abc import Callable, Coroutine
 from functools import update_wrapper
+from os.path import lexists
 from typing import Any, TypeVar
 
 import click
 
-from backends.model.errors import ClusterStopped, NotACluster
+from backends.model.errors import ClusterStopped, NotACluster, TimedOut, Unreachable
 from backends.model.replace import replace
 from tui.cli.completion import host_names
-from tui.cli.config import Options, advise_cluster
+from tui.cli.config import Options, advise_cluster, advise_on_folder
 from tui.cli.options import options_everywhere
 from tui.cli.output import discard_if_terminal_lost
+from tui.cli.report_names import names_file
 from tui.cli.session import given_options
 from tui.cli.signals import INTERRUPTION, Interruption, on_termination
 from tui.cli.startup import end_loading
@@ -30,7 +32,7 @@ def takes_session(function: Callable[..., int | None]) -> Callable[..., int | No
 
     @click.pass_context
     def called(ctx: click.Context, /, **parameters: Any) -> int | None:
-        given = given_options(parameters)
+        given = given_options(_move_report_to_hosts(ctx.command, parameters))
         ctx.obj = replace(ctx.obj, options=given.after(ctx.obj.options))
         own = parameters.keys() - {"host_words", *Options.__struct_fields__}
         try:
@@ -38,8 +40,27 @@ def takes_session(function: Callable[..., int | None]) -> Callable[..., int | No
         except (NotACluster, ClusterStopped) as error:
             error.fix = advise_cluster(ctx.obj.options, error.fix)
             raise
+        except (Unreachable, TimedOut) as error:
+            error.fix = advise_on_folder(ctx.obj.options, error.fix)
+            raise
 
     return options_everywhere(update_wrapper(called, function))
+
+
+def _move_report_to_hosts(command: click.Command, parameters: dict[str, Any]) -> dict[str, Any]:
+    """Keep a report from being taken for a node or a VM, which another cluster would be asked for.
+
+    Raises `click.UsageError` if it stands in place of a required name.
+    """
+    if nodes := parameters.get("nodes"):
+        files = [word for word in nodes if names_file(word) and ("/" in word or lexists(word))]
+        parameters["nodes"] = tuple(word for word in nodes if word not in files)
+        parameters["hosts"] += tuple(files)
+    for each in command.params:
+        word = parameters.get(each.name or "")
+        if each.required and isinstance(word, str) and names_file(word) and "/" in word:
+            raise click.UsageError(f"{each.human_readable_name} is missing before {word}")
+    return parameters
 
 
 def takes_hosts(function: Callable[..., int | None]) -> Callable[..., int | None]:

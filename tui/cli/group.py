@@ -86,7 +86,8 @@ FORMER_NAMES = {"fenced": "confirm-fencing"}
 
 HOST = (
     "HOST is any node of the cluster, written as for ssh. Without one, vmferry uses the default "
-    "cluster of the configuration file, or the cluster that this machine belongs to."
+    "cluster of the configuration file, or the cluster that this machine belongs to. A crm_report, "
+    "a sosreport or a CIB can take its place, as in ./report.tar.bz2; vmferry then logs in nowhere."
 )
 
 MANUAL = (

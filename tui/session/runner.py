@@ -22,6 +22,7 @@ from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY
 from backends.model.replace import replace
+from backends.model.report import Viewing
 from backends.model.text import some_of
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import (
@@ -133,6 +134,8 @@ class ActionRunner:
 
     @property
     def why_read_only(self) -> str:
+        if Viewing.report:
+            return "this is a report"
         other = self.backend.other_cib
         return other.text if other else "vmferry was started with --read-only"
 
@@ -140,6 +143,8 @@ class ActionRunner:
         """Say why no plan can be confirmed, and what to do about it. `None` if plans can be."""
         if not self.read_only:
             return None
+        if Viewing.report:
+            return "This is a report. To carry this out, open the live cluster."
         other = self.backend.other_cib
         fix = other.fix if other else "start vmferry without --read-only"
         return f"read-only: {self.why_read_only}. To carry this out, {fix}."

@@ -28,6 +28,7 @@ from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, Phase, StaleSource, VMState
 from backends.model.keys import own_key
 from backends.model.other_cib import OtherCib
+from backends.model.report import OpenReport
 from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
 from widgets.bars.clock import CLOCK_CELLS
@@ -47,8 +48,8 @@ _DATES_EVERY_S = 60.0
 
 class StatusLine(Widget):
     """One line, and one more for the way out of an outage, for each source that does not answer,
-    for a CIB that is not the live one, and while the display is paused. The first one leaves room
-    for a `Clock`."""
+    for a report or a CIB that is not the live one, and while the display is paused. The first one
+    leaves room for a `Clock`."""
 
     DEFAULT_CSS = """
     StatusLine {
@@ -185,7 +186,8 @@ class StatusLine(Widget):
     def _lesser_facts(self, cluster: Cluster) -> Iterator[Content]:
         old = "?" if cluster.stale_pacemaker() else ""
         up = sum(presence(cluster, vm).is_up for vm in cluster.vms)
-        yield Content(f"{up} of {_count(len(cluster.vms), 'VM')} up{old}")
+        vms = _count(len(cluster.vms), "VM")
+        yield Content(vms if cluster.limitation else f"{up} of {vms} up{old}")
         yield Content.styled(_count(len(cluster.nodes), "node"), MUTED)
         yield Content.styled(
             f"DC {escape_control(cluster.dc) if cluster.dc else 'none'}{old}", MUTED
@@ -248,6 +250,8 @@ class StatusLine(Widget):
             yield Content.styled("read-only", "$warning")
 
     def _more_lines(self) -> Iterator[Content]:
+        if self.cluster and self.cluster.report:
+            yield from _describe_report(self.cluster.report)
         if self.other_cib is not None:
             yield Content.styled(f"⚠ {self.other_cib.text}.", "bold $warning")
         if self.paused_since is not None:
@@ -278,6 +282,14 @@ class StatusLine(Widget):
                 MUTED,
             ),
         )
+
+
+def _describe_report(report: OpenReport) -> Iterator[Content]:
+    yield Content.styled(escape_control(report.text), "bold $warning")
+    for warning in report.warnings[:_MOST_STALE]:
+        yield Content.styled(f"⚠ {escape_control(warning)}", "$warning")
+    if (more := len(report.warnings) - _MOST_STALE) > 0:
+        yield Content.styled(f"⚠ and {more} more, which `vmferry status` lists", "$warning")
 
 
 def _unexplained(cluster: Cluster) -> tuple[StaleSource, ...]:

@@ -59,6 +59,7 @@ NODE_MARKS = {
     NodeState.PENDING: Mark("◔", "pending", Tone.BUSY),
     NodeState.UNCLEAN: Mark("▲", "unclean", Tone.BAD),
     NodeState.OFFLINE: Mark("○", "offline", Tone.BAD),
+    NodeState.UNKNOWN: Mark("?", "unknown", Tone.MUTED),
 }
 
 VM_MARKS = {

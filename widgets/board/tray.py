@@ -15,6 +15,7 @@ from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card, Column
 
 _TITLE = " not running "
+_TITLE_IF_UNKNOWN = " not known "
 _LONGEST_NAME = 28
 _MORE_CELLS = len(" +9999 ")
 
@@ -50,7 +51,9 @@ def _text(card: Card, names: Names = NO_NAMES) -> Span:
 def paint_tray(
     tray: Column, width: int, selection: Selection, names: Names, look: StyleLookup
 ) -> Line:
-    line, x = row(len(_TITLE), [(_TITLE, Tone.MUTED)], look=look), len(_TITLE)
+    is_unknown = all(card.vm.state is VMState.UNKNOWN for card in tray.cards)
+    title = _TITLE_IF_UNKNOWN if is_unknown else _TITLE
+    line, x = row(len(_TITLE), [(title, Tone.MUTED)], look=look), len(_TITLE)
     visible = places(tray, width, selection.vm)
     for index, cells in visible.items():
         card = tray.cards[index]

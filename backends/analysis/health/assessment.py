@@ -141,6 +141,8 @@ class HealthAssessor:
     def _resources(
         self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
     ) -> Iterator[_Problems]:
+        if cluster.limitation:
+            return
         failures = _by_resource(cluster.failures)
         before, self._vms = self._vms, {}
         moved = still_moved(cluster)
@@ -251,7 +253,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))
     elif cluster.quorum is False:
         yield _no_quorum(cluster)
-    elif cluster.quorum is None:
+    elif cluster.quorum is None and not cluster.limitation:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "quorum not known")
     if cluster.maintenance:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, IN_MAINTENANCE)

@@ -14,7 +14,7 @@ from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
 from backends.model.plan import Action
 from backends.model.replace import replace
-from backends.model.report import NOT_IN_REPORT, needs_cluster
+from backends.model.report import Viewing, needs_cluster
 from backends.pacemaker.scheduler import losses as node_losses
 
 
@@ -25,7 +25,8 @@ class ReportBackend(PastBackend):
         """Show the end of the report. A `PastBackend` shows the moments before it."""
         end = await self.record.present()
         self._moment = Moment(end.at, end, end.text)
-        self._states.publish(replace(await self.record.cluster(self._moment), taken_at=end.at))
+        cluster = await self.record.cluster(self._moment)
+        self._states.publish(replace(cluster, taken_at=end.at, report=Viewing.report))
 
     async def settled(self, *, within_s: float = 2.0) -> Cluster:
         return self.cluster
@@ -39,7 +40,7 @@ class ReportBackend(PastBackend):
         return node_losses.parse(answer.stdout, answer.stderr, losses, planned=bool(planned))
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
-        return Facts(node, error=NOT_IN_REPORT)
+        return Facts(node, error="this is a report", denied=True)
 
     def read_log(
         self, node: str, request: LogRequest

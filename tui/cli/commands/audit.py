@@ -14,7 +14,7 @@ from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
-from backends.model.report import current_time
+from backends.model.report import Viewing, current_time
 from backends.model.text import all_of, any_of, moment_text, some_of
 from backends.operations.workflows.fence_test import read_last_fencings
 from tui.cli.context import run, takes_hosts
@@ -64,7 +64,10 @@ def _show_fencings(fenced: Fencings, now: float) -> None:
     """When the power of each node was last cut by a fence device."""
     proven = [f"{node} ({moment_text(at, now)})" for node, at in fenced.items() if at is not None]
     words = [f"fencing has worked for {all_of(proven)}"] if proven else []
-    if unproven := [node for node, at in fenced.items() if at is None]:
+    unproven = [node for node, at in fenced.items() if at is None]
+    if unproven and Viewing.report:
+        words.append(f"the report does not show whether fencing works for {any_of(unproven)}")
+    elif unproven:
         test = "`vmferry fence-test` tries it, by cutting the power to an empty node"
         words.append(f"no fencing of {any_of(unproven)} is on record: {test}")
     say("; ".join(words), Tone.QUIET)

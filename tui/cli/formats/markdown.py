@@ -94,6 +94,9 @@ def moment(at: float) -> str:
 
 def _present(material: Material) -> Iterator[str]:
     health, now = material.health, material.cluster.taken_at
+    if (source := material.cluster.report) is not None:
+        for text in (f"{source.text}, not a live cluster", *source.warnings):
+            yield from ("", f"**warning** {plain(text)}")
     if material.other_cib is not None:
         yield from ("", f"**warning** {plain(material.other_cib.text)}")
     if health.urgent:

@@ -14,6 +14,7 @@ from backends.model.text import all_of
 from tui.cli.completion import lists_of_vms
 from tui.cli.options import SEVERAL
 from tui.cli.output import say
+from tui.cli.report_names import names_file
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.session import Session
@@ -46,7 +47,7 @@ def invoke_with_list(
     host_may_be_vm = bool(hosts) and "node" not in parameters
 
     excludes_host = session.is_demo or session.options.cluster
-    if hosts and excludes_host and command in _TAKE_SPACES:
+    if hosts and excludes_host and command in _TAKE_SPACES and not names_file(hosts[-1]):
         if session.is_demo:
             say(f"Outside the demo, {hosts[0]} is read as a HOST. Write {with_commas}", err=True)
         others = tuple(each for each in session.options.hosts if each not in hosts)

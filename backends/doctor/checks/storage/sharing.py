@@ -51,6 +51,8 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             continue
         if vm.id not in storage.disks:
             seen = f"libvirt on {vm.node} did not describe the domain of {vm.id}"
+            if context.cluster.report:
+                seen = "a report does not describe the domains"
             yield Finding(
                 Topic.STORAGE, "disks", State.UNKNOWN, seen, vm=vm.id, impact=DATA_UNKNOWN
             )
