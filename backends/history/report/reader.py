@@ -1,54 +1,251 @@
-"""Read a report."""
+"""Find the CIB, the scheduler's inputs and the logs in a report.
+
+crm_report, pcs and crmsh have a folder for each node. sos has one such folder below
+`sos_commands/`, and that node's own logs below `var/log/`.
+"""
 
 from __future__ import annotations
 
+import bz2
 import re
-import tarfile
-from collections.abc import Iterator
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import groupby
+from json import detect_encoding
+from operator import attrgetter
 from pathlib import Path
 
-from backends.history.inputs.pe_files import PeFile, expand
-from backends.history.report.contents import ReportContents
-from backends.model.errors import BadConfiguration
+import msgspec
 
-_WANTED = re.compile(r"([^/]+)/(pengine/pe-\w+-\d+\.bz2|cib\.xml(?:\.live)?|[^/]*log[^/]*)$")
-_DATE = re.compile(rb'execution-date="(\d+)"')
+from backends.history.inputs.pe_files import PeFile, by_date
+from backends.history.inputs.transition import NEAR_S
+from backends.history.report import contents
+from backends.history.report.contents import Manifest, ReportContents
+from backends.history.report.files import File, Files
+from backends.model.errors import BadAnswer, BadConfiguration
+from backends.model.replace import replace
+from backends.model.text import bytes_text
+from backends.pacemaker.xml import LIMIT_BYTES, parse
 
+MOST_KEPT_BYTES = 1 << 30
+MOST_LOG_BYTES = 16 << 20
+MOST_BYTES_OF_LOGS = 128 << 20
+_MOST_TAGS = 1_000_000
+_MOST_DAMAGE = 20
+_CHECKED = 100
+"""So many inputs of each node are opened to see whether their files have kept their dates."""
+_DAY_S = 86_400
 
-def _members(path: Path) -> Iterator[tuple[str, bytes, float]]:
-    if path.is_dir():
-        for each in path.rglob("*"):
-            if each.is_file() and not each.is_symlink():
-                yield str(each), each.read_bytes(), each.stat().st_mtime
-    elif tarfile.is_tarfile(path):
-        with tarfile.open(path) as archive:
-            for member in archive:
-                if member.isfile() and (content := archive.extractfile(member)):
-                    yield member.name, content.read(), member.mtime
-    else:
-        data = path.read_bytes()
-        text = expand(data, path.name) if data.startswith(b"BZh") else data
-        yield "file/cib.xml", text, path.stat().st_mtime
+_INPUT = re.compile(r"(?:/(\w[\w.-]*))?/pengine/(pe-(?:input|warn|error)-\d{1,10}\.bz2)\Z")
+_OF_NODE = re.compile(r"/(\w[\w.-]*)/(?:cib\.xml(?:\.live)?|vmferry-[\w-]+\.txt)\Z")
+_CIB = ("/cib.xml", "/cib.xml.live")
+_OWN = (f"/{contents.MANIFEST}", f"/{contents.FENCING_HISTORY}")
+_LOG = re.compile(
+    r"/(var/log/libvirt/(?:qemu/)?[^/]+\.log(?:\.\d+)?|journal\w*\.log|(?:pacemaker|corosync)\.log"
+    r"|[\w.-]+\.extract\.txt|(?:ha|cluster)-log\.txt|messages|vmferry-[\w-]+\.txt)\Z"
+)
+_NUMBER = re.compile(rb'\s(admin_epoch|epoch|num_updates|execution-date)="(\d{1,11})"')
+_LAST_CHANGE = re.compile(rb'last-rc-change="(\d{1,11})"')
+_VERSION = (b"admin_epoch", b"epoch", b"num_updates")
 
 
 def read_report(path: Path) -> ReportContents:
-    """Blocks. Raises `BadConfiguration`."""
-    inputs: dict[PeFile, bytes] = {}
-    logs: dict[str, dict[str, bytes]] = {}
-    cibs = []
-    for name, data, at in _members(path):
-        if not (found := _WANTED.search(name)):
-            continue
-        node, rest = found.groups()
-        if "log" in rest:
-            logs.setdefault(node, {})[rest] = data
-            continue
-        text = expand(data, name) if rest.endswith(".bz2") else data
-        if (date := _DATE.search(text)) and not 0 <= at - int(date[1]) < 2:
-            at = float(date[1])
-        if rest.endswith(".bz2"):
-            inputs[PeFile(node, rest.removeprefix("pengine/"), at, len(data))] = data
-        cibs.append((b"<node_state" in text, at, text))
-    if not cibs:
-        raise BadConfiguration(f"{path} has no CIB")
-    return ReportContents(path.name, max(at for _, at, _ in cibs), max(cibs)[2], inputs, logs)
+    """Read an archive, a folder, a CIB or one input. Blocks. Raises `BadConfiguration`."""
+    try:
+        return _Reader(path).read()
+    except OSError as error:
+        raise BadConfiguration(f"{path} cannot be read: {error.strerror}") from error
+
+
+class _Reader:
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.files = Files(path, self._wanted)
+        self.damage = self.files.damage
+        self.inputs: dict[PeFile, bytes] = {}
+        self.logs: list[File] = []
+        self.cibs: list[File] = []
+        self.own: dict[str, bytes] = {}
+        self.node_folders: dict[str, str] = {}
+        self._left_for_logs = MOST_BYTES_OF_LOGS
+
+    def _wanted(self, name: str) -> int:
+        if not name.endswith(".bz2") and _LOG.search(name):
+            return max(1, min(MOST_LOG_BYTES, self._left_for_logs))
+        is_wanted = name.endswith((*_CIB, *_OWN)) or _INPUT.search(name)
+        return LIMIT_BYTES if is_wanted else 0
+
+    def read(self) -> ReportContents:
+        kept_bytes = 0
+        for file in self.files:
+            kept_bytes += len(file.data)
+            if kept_bytes > MOST_KEPT_BYTES:
+                raise self.files.refuse(f"its records exceed {bytes_text(MOST_KEPT_BYTES)}")
+            self._take(file)
+        manifest = self._manifest()
+        inputs = _date_inputs(self.inputs, self.damage)
+        cib, ended_at = self._find_end(inputs)
+        logs = self._logs_by_node()
+        damage = [*manifest.missing, *dict.fromkeys(self.damage)]
+        if len(damage) > _MOST_DAMAGE:
+            damage[_MOST_DAMAGE:] = [f"{len(damage) - _MOST_DAMAGE} more things cannot be read"]
+        return ReportContents(
+            name=self.path.resolve().name,
+            ended_at=manifest.ended_at or ended_at,
+            cib=cib,
+            inputs=inputs,
+            logs=logs,
+            fencing_history=self.own.get(contents.FENCING_HISTORY),
+            damage=tuple(damage),
+            domains=manifest.domains,
+        )
+
+    def _take(self, file: File) -> None:
+        folder, _, name = file.name.rpartition("/")
+        if found := _OF_NODE.search(file.name):
+            self.node_folders[folder] = found[1]
+        if found := _INPUT.search(file.name):
+            node = found[1] or "unknown"
+            self.node_folders[folder.removesuffix("/pengine")] = node
+            self.inputs[PeFile(node, found[2], file.at, len(file.data))] = file.data
+        elif file.name.endswith(_OWN):
+            self.own[name] = file.data
+        elif _LOG.search(file.name):
+            self.logs.append(file)
+            self._left_for_logs -= len(file.data)
+        elif not file.name or file.name.endswith(_CIB):
+            try:
+                self.cibs.append(replace(file, data=_clean_cib(file)))
+            except BadAnswer as error:
+                self.damage.append(f"{_label(file)} {error.what}")
+
+    def _manifest(self) -> Manifest:
+        if contents.MANIFEST not in self.own:
+            return Manifest(contents.FORMAT)
+        with suppress(msgspec.DecodeError, RecursionError):
+            manifest = msgspec.json.decode(self.own[contents.MANIFEST], type=Manifest)
+            if manifest.format > contents.FORMAT:
+                what = f"{self.path} was written by a newer release of vmferry"
+                raise BadConfiguration(what, fix="upgrade vmferry to open it")
+            return manifest
+        return Manifest(contents.FORMAT, missing=(f"{contents.MANIFEST} is damaged",))
+
+    def _find_end(self, inputs: Mapping[PeFile, bytes]) -> tuple[bytes, float]:
+        """Return the last known CIB, and the time up to which it is known to be true."""
+        best = max(self.cibs, key=_rank, default=None)
+        if best is None or not _has_status(best.data):
+            for file in reversed(by_date(inputs)[-_CHECKED:]):
+                with suppress(BadAnswer, OSError):
+                    text = bz2.BZ2Decompressor().decompress(inputs[file], LIMIT_BYTES)
+                    cib = _clean_cib(File("", file.at, text))
+                    what = "the report has no CIB with a status, so it ends with the last input"
+                    self.damage.append(f"{what}, {file.name} of {file.node}")
+                    return cib, file.at
+        if best is None:
+            why = f": {self.damage[0]}" if self.damage else ""
+            fix = "name an archive of crm_report or sos, its folder, a CIB or a pe-*.bz2 file"
+            raise BadConfiguration(f"no CIB was found in {self.path}{why}", fix=fix)
+        at = _true_date(best.at, _numbers(best.data))
+        if self.path.is_dir() and inputs and inputs.keys().isdisjoint(self.inputs):
+            # The folder may have been copied without its dates, long after it was collected.
+            changes = map(float, _LAST_CHANGE.findall(best.data))
+            last = max(*changes, *(file.at for file in inputs), 0.0)
+            at = at if at < last + _DAY_S else last + 1
+        return best.data, max([at, *(file.at for file in inputs)])
+
+    def _logs_by_node(self) -> dict[str, dict[str, bytes]]:
+        tops = {key.partition("/sos_commands/")[0]: n for key, n in self.node_folders.items()}
+        nodes = tops | self.node_folders
+        logs: dict[str, dict[str, bytes]] = {}
+        # crmsh has the same log under two names. The later one, `pacemaker.log`, says more.
+        files = sorted(self.logs, key=attrgetter("name"))
+        for file in {(each.name.rpartition("/")[0], each.data): each for each in files}.values():
+            found = _LOG.search(file.name)
+            if found is None or (node := nodes.get(file.name[: found.start()])) is None:
+                continue
+            text = file.data if file.is_whole else file.data.partition(b"\n")[2]
+            logs.setdefault(node, {})[found[1]] = text
+            if not file.is_whole:
+                self.damage.append(f"{_label(file)} is too long, so only its end was read")
+        return logs
+
+
+def _label(file: File) -> str:
+    """Return the file's name with its folder, without anything that a terminal would interpret."""
+    name = "/".join(file.name.split("/")[-2:])[-100:]
+    return re.sub(r"[^\w./-]", "?", name) or "the file"
+
+
+def _clean_cib(file: File) -> bytes:
+    """Return the CIB in UTF-8, without any prompt or declaration around it. Raises `BadAnswer`."""
+    if not file.is_whole or file.data.count(b"<") > _MOST_TAGS:
+        raise BadAnswer("is too large for a CIB")
+    try:
+        data = file.data.decode(detect_encoding(file.data)).encode()
+    except UnicodeError:
+        data = file.data.decode("cp1252", errors="replace").encode()
+    start, end = re.search(rb"<cib\s", data), data.rfind(b"</cib>")
+    if start is None:
+        raise BadAnswer("is in another format")
+    data = data[start.start() : end] + b"</cib>"
+    with suppress(BadAnswer):
+        if end > 0 and parse(data, "").find("configuration") is not None:
+            return data
+    raise BadAnswer("is cut off or damaged")
+
+
+def _has_status(cib: bytes) -> bool:
+    return b"<node_state" in cib
+
+
+def _rank(cib: File) -> tuple[bool, bool, Sequence[int], float]:
+    """A node that was stopped or cut off has an outdated CIB, however new its file is."""
+    has_quorum = _has_status(cib.data) and re.search(rb'have-quorum="(1|true)"', cib.data[:4096])
+    return _has_status(cib.data), bool(has_quorum), _version(_numbers(cib.data)), cib.at
+
+
+def _numbers(cib: bytes) -> dict[bytes, int]:
+    return {name: int(value) for name, value in _NUMBER.findall(cib, 0, 4096)}
+
+
+def _version(numbers: Mapping[bytes, int]) -> Sequence[int]:
+    return [numbers.get(name, 0) for name in _VERSION]
+
+
+def _peek(compressed: bytes) -> dict[bytes, int]:
+    """Return the numbers at the start of an input; none if it is damaged."""
+    try:
+        return _numbers(bz2.BZ2Decompressor().decompress(compressed, 1024))
+    except OSError:
+        return {}
+
+
+def _true_date(at: float, numbers: Mapping[bytes, int]) -> float:
+    own = numbers.get(b"execution-date")
+    return at if own is None or own <= at < own + NEAR_S else float(own)
+
+
+def _date_inputs(inputs: Mapping[PeFile, bytes], damage: list[str]) -> dict[PeFile, bytes]:
+    """Return the inputs with their true dates. Those of one second are set a millisecond apart."""
+    peek = cache(lambda file: _peek(inputs[file]))
+    together: dict[float, list[PeFile]] = {}
+    for node, own in groupby(sorted(inputs, key=attrgetter("node")), attrgetter("node")):
+        files = by_date(own)
+        sample = {*files[:: len(files) // _CHECKED + 1], files[-1]}
+        has_dates = all(_true_date(file.at, peek(file)) == file.at for file in sample)
+        for file in files:
+            if has_dates and file not in sample:
+                together.setdefault(file.at, []).append(file)
+            elif peek(file):
+                together.setdefault(_true_date(file.at, peek(file)), []).append(file)
+            else:
+                damage.append(f"{file.name} of {node} is damaged")
+    dated: dict[PeFile, bytes] = {}
+    for at, tied in sorted(together.items()):
+        tied.sort(key=lambda file: (len(file.name), file.name))
+        if len({(file.node, file.name[:4]) for file in tied}) > 1:  # Each series has its numbers.
+            tied.sort(key=lambda file: _version(peek(file)))
+        for place, file in enumerate(tied):
+            dated[replace(file, at=at + place / 1000)] = inputs[file]
+    return dated
