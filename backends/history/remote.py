@@ -207,8 +207,8 @@ class NodeHistory(ClusterHistory):
 
         async def read(node: str) -> None:
             with suppress(VmferryError):
-                answer = await self.site.ask(node, logged_times.command(since))
-                found.extend(logged_times.parse(node, answer.stdout, since))
+                lines = await self.read_log(node, logged_times.request(since))
+                found.extend(logged_times.parse(node, lines, since))
 
         await asyncio.gather(*(read(node) for node in self.nodes if node not in self.unreachable))
         return found

@@ -202,6 +202,16 @@ class LineParser:
         return tuple(vms)
 
 
+def split_time(text: str, near: float) -> tuple[float, bool, str] | None:
+    """Return the time with which a line begins, whether it names its zone, and the rest of the
+    line. A time without a zone is read as if it were UTC."""
+    if (stamp := _TIME.match(text)) is None:
+        return None
+    minute, seconds, zone = stamp.groups()
+    at = _minute(minute, near) + float(seconds) - _offset_s(zone or "Z")
+    return at, zone is not None, text[stamp.end() :]
+
+
 def _program(head: str, source: Source) -> str:
     """The program in `alpha pacemakerd          [83] (main)`, or in `VirtualDomain(web1)[5]:`."""
     words = [_IN_BRACKETS.sub("", word) for word in head.split()]

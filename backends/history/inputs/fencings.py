@@ -6,6 +6,7 @@ if all nodes have stopped since. Pacemaker 2.1.2 has a node's uptime in place of
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -13,6 +14,7 @@ from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.model.errors import BadAnswer
 from backends.model.fencings import is_uptime
+from backends.model.logs import LogLine
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.status import moment
@@ -20,6 +22,10 @@ from backends.pacemaker.xml import parse
 
 HISTORY = ("stonith_admin", "--history", "*", "--verbose", "--output-as=xml")
 BOOT_TIME = ("sh", "-c", 'date +%s.%N && read -r up _ </proc/uptime && echo "$up"')
+LOGGED = (
+    r"Peer (\S+) was( not)? terminated \((\w+)\) by (.+?) on behalf of ([^\s@:]+)(?:@([^\s:]+))?:"
+)
+"""Each node logs this for each fencing. Before 2.1.3, the origin is at the end of the line."""
 _ON = frozenset({"on", "unfence"})
 _ROUNDING_S = 1.0
 """An uptime is rounded down to whole seconds, so its fencing may be this much later."""
@@ -85,6 +91,20 @@ def parse_history(answer: bytes, booted_at: float | None = None) -> tuple[Entry,
         client = (event.get("client") or "somebody").partition(".")[0]
         delegate = (event.get("delegate") or "nobody") if worked else None
         found[node, at] = entry(at, node, action, delegate, client, event.get("origin"))
+    return tuple(_together(sorted(found.values(), key=lambda each: each.at)))
+
+
+def parse_logged(lines: Iterable[LogLine]) -> tuple[Entry, ...]:
+    """Return the fencings in these lines, sorted by time. Syslog lacks their ids."""
+    found: dict[object, Entry] = {}
+    for line in lines:
+        if (said := re.match(LOGGED, line.text)) is None or said[3] in _ON:
+            continue
+        node, failed, action, delegate, client, origin = said.groups()
+        details = dict(re.findall(r" (event|ref|initiator)=(\S+)", line.text))
+        by, origin = None if failed else delegate, origin or details.get("initiator")
+        key = details.get("event") or details.get("ref") or line
+        found.setdefault(key, entry(line.at, node, action, by, client.partition(".")[0], origin))
     return tuple(_together(sorted(found.values(), key=lambda each: each.at)))
 
 

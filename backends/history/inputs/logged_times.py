@@ -8,12 +8,11 @@ and of Pacemaker 2.1 and 3.0.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import Enum
 
 from msgspec import Struct
 
-from backends.logs import script
 from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
 from backends.model.logs import LogRequest, Source
@@ -40,15 +39,15 @@ class LoggedTime(Struct, frozen=True):
     name: str | None = None
 
 
-def command(since: float) -> tuple[str, ...]:
+def request(since: float) -> LogRequest:
     pattern = "|".join(each.value for each in Logged)
     sources = (Source.PACEMAKER, Source.COROSYNC)
-    return script.command(LogRequest(since, sources=sources, patterns=(pattern,)))
+    return LogRequest(since, sources=sources, patterns=(pattern,))
 
 
-def parse(node: str, answer: bytes, since: float) -> Iterator[LoggedTime]:
+def parse(node: str, lines: Iterable[str], since: float) -> Iterator[LoggedTime]:
     parser, duplicates = LineParser(node, {}, near=since), Duplicates()
-    for raw in answer.decode(errors="replace").splitlines():
+    for raw in lines:
         line = parser.parse(raw)
         if line is None or not duplicates.is_new(raw.partition(":")[0], line):
             continue

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from pathlib import PurePath
 
 from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
-from backends.history.inputs import fencings, pe_files
+from backends.history.inputs import fencings, guest_ends, pe_files
+from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.pe_files import PeFile
 from backends.history.remote import HistorySource, NodeHistory
-from backends.history.report.contents import ReportContents
+from backends.history.report.contents import GUEST_ENDS, PRINTED_LOG, ReportContents
+from backends.history.report.logs import QEMU_LOG, ReportLogs, grep_qemu_logs
 from backends.model.errors import Unreachable, VmferryError
+from backends.model.logs import LogRequest
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
+from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.xml import parse
 
 
 class LocalTools(HistorySource):
@@ -51,29 +57,62 @@ class ReportHistory(NodeHistory):
         self.tools = LocalTools()
         self.contents = contents
         super().__init__(self.tools, agents)
-        # The last moment is shown even if the report has no inputs, or none that late.
-        self._end = PeFile("the report", "cib.xml", contents.ended_at, len(contents.cib))
-        self._files = (*contents.inputs, self._end)
+        self._folders = {*contents.logs, *(file.node for file in contents.inputs)}
+        self._logs = ReportLogs(contents.logs, contents.inputs, contents.ended_at)
+        self._inputs = {self._logs.date(file): data for file, data in contents.inputs.items()}
+        self._nodes = self._list_nodes()
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        return tuple(sorted({file.node for file in self._files}))
+        return self._nodes
+
+    def _list_nodes(self) -> tuple[str, ...]:
+        """A folder may have a host name that is not the node's name, so a member only counts as
+        missing if there are too few folders."""
+        listed = parse(self.contents.cib, "the report").iterfind("configuration/nodes/node")
+        members = {each.get("uname", "") for each in listed if each.get("type") != "remote"}
+        hosts = {folder.partition(".")[0] for folder in self._folders}
+        missing = {name for name in members if name.partition(".")[0] not in hosts}
+        is_whole = len(self._folders) >= len(members)
+        return tuple(sorted(self._folders if is_whole else self._folders | missing))
 
     async def list_files(self, node: str) -> tuple[PeFile, ...]:
-        return tuple(file for file in self._files if file.node == node)
+        if node not in self._folders:
+            raise Unreachable("the report has no files of this node", where=node)
+        return tuple(file for file in self._inputs if file.node == node)
 
     async def texts(
         self, node: str, files: Sequence[PeFile]
     ) -> Mapping[PeFile, bytes | VmferryError]:
-        return {file: await run_in_thread(self._text_of, file) for file in files}
-
-    def _text_of(self, file: PeFile) -> bytes | VmferryError:
-        if file == self._end:
-            return self.contents.cib
-        return pe_files.expand_file(file, self.contents.inputs.get(file))
+        return {f: await run_in_thread(pe_files.expand_file, f, self._inputs.get(f)) for f in files}
 
     async def current(self) -> tuple[bytes, float]:
-        return self.contents.cib, self.contents.ended_at
+        return self.contents.cib, max([self.contents.ended_at, *(f.at for f in self.files[-1:])])
 
     async def fencings(self) -> tuple[Entry, ...]:
-        return fencings.parse_history(self.contents.fencing_history or b"")
+        recorded = fencings.parse_history(self.contents.fencing_history or b"")
+        return recorded or await run_in_thread(lambda: self._logs.fencings)
+
+    async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
+        logs = self.contents.logs.get(node)
+        if not logs:
+            raise Unreachable("the report does not have them", where=node)
+        if PRINTED_LOG in logs:
+            return logs[PRINTED_LOG].decode(errors="replace").split("\n")
+        return await run_in_thread(self._logs.read, node, request)
+
+    async def domains(self, vms: Sequence[VMResource]) -> dict[str, str]:
+        """The VMs' definitions are not read, but QEMU's logs are named after the domains."""
+        paths = [path for logs in self.contents.logs.values() for path in logs]
+        logged = {found[1] for path in paths if (found := QEMU_LOG.search(path))}
+        names = {vm.id: PurePath(vm.config or vm.id).stem for vm in vms}
+        known = {vm: name for vm, name in names.items() if name in logged}
+        known |= {
+            vm.id: self.contents.domains[vm.id] for vm in vms if vm.id in self.contents.domains
+        }
+        return known | await super().domains(vms)
+
+    async def _ends_on(self, node: str) -> Ends:
+        logs = self.contents.logs.get(node, {})
+        answer = logs.get(GUEST_ENDS) or await run_in_thread(grep_qemu_logs, logs)
+        return guest_ends.parse(node, answer)

@@ -30,7 +30,11 @@ OF_NODES = [
 
 def with_logs(**logs: tuple[str, ...]) -> Outage:
     texts = {node: "\n".join(("#:zone +0100", *lines)).encode() for node, lines in logs.items()}
-    logged = [each for node, text in texts.items() for each in parse(node, text, 3600)]
+    logged = [
+        each
+        for node, text in texts.items()
+        for each in parse(node, text.decode().split("\n"), 3600)
+    ]
     return exact(LOST, None, logged, OF_NODES)
 
 
