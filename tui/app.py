@@ -282,9 +282,8 @@ class VmferryApp(App[None]):
             async for cluster in self.backend.states():
                 self.post_message(ClusterUpdated(cluster))
         except VmferryError as error:
-            if self.advise_cluster and isinstance(
-                error, NotACluster | ClusterStopped | Unreachable
-            ):
+            is_wrong_host = isinstance(error, NotACluster | ClusterStopped | Unreachable)
+            if self.advise_cluster and is_wrong_host:
                 error.fix = self.advise_cluster(error.fix)
             self.post_message(ConnectFailed(error))
 

@@ -137,6 +137,7 @@ def resource_tree(cluster: Cluster, settings: ResourceSettings) -> tuple[TreeIte
 class _Tree:
     def __init__(self, cluster: Cluster, settings: ResourceSettings) -> None:
         self._settings = settings
+        self._limitation = cluster.limitation
         self._failed = _failures(cluster)
         self._inside: dict[str | None, list[VM | Resource]] = defaultdict(list)
         known = {resource.id for resource in cluster.resources}
@@ -169,7 +170,7 @@ class _Tree:
     def _other(self, resource: Resource) -> TreeItem:
         members = self.below(resource.id)
         is_device = resource.is_fence_device
-        own_state = ResourceState.UNKNOWN if self._cluster.limitation else _state(resource)
+        own_state = ResourceState.UNKNOWN if self._limitation else _state(resource)
         return TreeItem(
             id=resource.id,
             kind=_FENCE_DEVICE if is_device else resource.kind.value,
