@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import islice
 
 from backends.aio.latest import Latest
 from backends.model.plan import Excerpt, SentCommand
@@ -57,7 +58,7 @@ class CommandLog:
         self._number += 1
         entry = SentCommand(self._number, node, masked(command), time.time(), writes=writes)
         if self._sent and len(self._sent) == self._sent.maxlen:
-            self._kept_chars -= self._sent.popleft().kept_chars
+            self._drop_one()
         self._sent.append(entry)
         self._publish()
         recorder = Recorder()
@@ -81,6 +82,13 @@ class CommandLog:
                     break
             self._make_room()
             self._publish()
+
+    def _drop_one(self) -> None:
+        """Drop an old query rather than a change, so that polling does not push out the changes."""
+        older = islice(self._sent, len(self._sent) // 2)
+        index = next((index for index, sent in enumerate(older) if not sent.writes), 0)
+        self._kept_chars -= self._sent[index].kept_chars
+        del self._sent[index]
 
     def _make_room(self) -> None:
         """Delete the input and output of the oldest commands, but keep the commands themselves."""

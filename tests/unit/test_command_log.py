@@ -134,3 +134,11 @@ def test_what_a_domain_passes_to_its_guest_is_not_shown() -> None:
 )
 def test_a_former_password_is_masked_to_its_end(line: str, password: str) -> None:
     assert masked(line.format(password)) == line.replace("{}:", "{}").format(REDACTED)
+
+
+def test_polling_does_not_push_out_a_change():
+    log = CommandLog(keep=4)
+    for number in range(9):
+        with log.record("alpha", f"command {number}", writes=number == 1):
+            pass
+    assert [sent.command[-1] for sent in log.sent] == ["1", "6", "7", "8"]
