@@ -8,7 +8,8 @@ from __future__ import annotations
 import ipaddress
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec import Struct
@@ -28,6 +29,8 @@ _VIRSH = ("virsh", "-q", "-c", "qemu:///system")
 _SOURCES = ("agent", "lease", "arp")
 _MARK = "vmferry-guest"
 _ADDRESS = re.compile(r"\sipv[46]\s+([0-9a-fA-F:.]+)")
+_DOMAIN = re.compile(r"^Domain: '(.*)'$", re.MULTILINE)
+_DEVICE = re.compile(r"^\s*(?:block|net)\.\d+\.name=(.*)$", re.MULTILINE)
 _COUNTER = re.compile(r"^\s*(?:block|net)\.\d+\.(rd|wr|rx|tx)\.bytes=(\d+)$", re.MULTILINE)
 
 
@@ -35,16 +38,24 @@ class Counters(Struct, frozen=True):
     """The bytes of all disks and interfaces of a domain, since it came to its node."""
 
     at: float
+    """By the monotonic clock."""
     node: str | None
     totals: Mapping[str, int]
+    devices: tuple[str, ...] = ()
+    """Their names. libvirt gives an interface a new one at each start or arrival."""
+
+
+def group_by_node(vms: Iterable[VM]) -> dict[str, list[VM]]:
+    guests: dict[str, list[VM]] = {}
+    for vm in vms:
+        if vm.node is not None:
+            guests.setdefault(vm.node, []).append(vm)
+    return guests
 
 
 async def read_addresses(backend: Backend, vms: Iterable[VM]) -> dict[str, tuple[str, ...]]:
     """The IP addresses by VM, with one virsh on each node. VMs without an answer are left out."""
-    guests: dict[str, list[VM]] = {}
-    for vm in vms:
-        if vm.node is not None and backend.cluster.migration(vm.id) is None:
-            guests.setdefault(vm.node, []).append(vm)
+    guests = group_by_node(vm for vm in vms if backend.cluster.migration(vm.id) is None)
     probes = {node: [_build_address_probe(some)] for node, some in guests.items()}
     addresses = {}
     for node, facts in (await backend.examine(probes)).items():
@@ -104,28 +115,41 @@ def parse_addresses(text: str) -> Iterator[str]:
                 yield str(address)
 
 
-async def read_counters(backend: Backend, vm: VM) -> Counters:
-    """Raises what `read_xml` raises."""
-    options = ("--block", "--interface", "--nowait")
-    text, at = await _ask(backend, vm, "guest traffic", "domstats", *options)
-    totals: dict[str, int] = {}
-    for direction, count in _COUNTER.findall(text):
-        totals[direction] = totals.get(direction, 0) + int(count)
-    return Counters(at, vm.node, totals)
+async def read_counters(backend: Backend, node: str, vms: Sequence[VM]) -> dict[str, Counters]:
+    """Return the counters of these VMs of one node, from a single call to libvirt.
+
+    Raises `Unreachable` or `CommandFailed`.
+    """
+    domains = {vm.id: vm.domain or vm.id for vm in vms}
+    which = ("--domain", *domains.values()) if len(vms) == 1 else ("--list-active",)
+    options = ("--block", "--interface", "--nowait", *which)
+    text = await _ask(backend, node, "guest traffic", "domstats", *options)
+    found = parse_counters(text, node, time.monotonic())
+    absent = Counters(time.monotonic(), node, {})
+    return {vm: found.get(domain, absent) for vm, domain in domains.items()}
+
+
+def parse_counters(text: str, node: str, at: float) -> dict[str, Counters]:
+    """Return the counters by domain, from the output of `virsh domstats`."""
+    _, *sections = _DOMAIN.split(text)
+    found = {}
+    for domain, section in zip(sections[::2], sections[1::2], strict=True):
+        totals: dict[str, int] = {}
+        for direction, count in _COUNTER.findall(section):
+            totals[direction] = totals.get(direction, 0) + int(count)
+        found[domain] = Counters(at, node, totals, tuple(_DEVICE.findall(section)))
+    return found
 
 
 def measure_traffic(first: Counters, second: Counters) -> Traffic:
     """A rate is not known across a migration or a restart, after which libvirt counts anew."""
-
-    def measure(direction: str) -> float | None:
-        old, new = first.totals.get(direction), second.totals.get(direction)
-        if old is None or new is None or new < old:
-            return None
-        return (new - old) / (second.at - first.at)
-
-    if first.node != second.node or second.at <= first.at:
+    if first.node != second.node or first.devices != second.devices or second.at <= first.at:
         return Traffic()
-    return Traffic(*map(measure, ("rd", "wr", "rx", "tx")))
+    both = first.totals.keys() & second.totals.keys()
+    rates = {key: (second.totals[key] - first.totals[key]) / (second.at - first.at) for key in both}
+    if any(rate < 0 for rate in rates.values()):
+        return Traffic()  # The other counters have started again too, even if they are higher.
+    return Traffic(*map(rates.get, ("rd", "wr", "rx", "tx")))
 
 
 async def read_xml(backend: Backend, vm: VM) -> str:
@@ -133,20 +157,19 @@ async def read_xml(backend: Backend, vm: VM) -> str:
 
     Raises `Refused`, `Unreachable` or `CommandFailed`.
     """
-    text, _ = await _ask(backend, vm, "guest xml", "dumpxml")
+    if vm.node is None:
+        raise Refused(f"{vm.id} is not running, so libvirt has no domain of it")
+    text = await _ask(backend, vm.node, "guest xml", "dumpxml", "--domain", vm.domain or vm.id)
     return redact_xml(text)
 
 
-async def _ask(backend: Backend, vm: VM, name: str, *words: str) -> tuple[str, float]:
-    """What virsh prints about the VM's domain, and when it did."""
-    if vm.node is None:
-        raise Refused(f"{vm.id} is not running, so libvirt has no domain of it")
-    probe = Probe.of(name, *_VIRSH, *words, "--domain", vm.domain or vm.id)
-    facts = await backend.collect(vm.node, [probe])
+async def _ask(backend: Backend, node: str, name: str, *words: str) -> str:
+    """Return what virsh prints on this node."""
+    facts = await backend.collect(node, [Probe.of(name, *_VIRSH, *words)])
     result = facts.outputs.get(name, NO_ANSWER)
     if not result.answered:
-        raise Unreachable(facts.error or "libvirt gave no answer in time", where=vm.node)
+        raise Unreachable(facts.error or "libvirt gave no answer in time", where=node)
     if not result.ok:
         said = cite(find_virsh_error(result.stderr))
-        raise CommandFailed(f"virsh {words[0]} failed: {said}", where=vm.node)
-    return result.stdout, facts.answered_at
+        raise CommandFailed(f"virsh {words[0]} failed: {said}", where=node)
+    return result.stdout

@@ -12,6 +12,7 @@ from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.failback import FailbackService
+from tui.session.guests import GuestService
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
@@ -39,6 +40,7 @@ class Services(Struct, frozen=True):
     session_events: SessionEvents
     session_history: SessionHistory
     health_monitor: HealthMonitor
+    guests: GuestService
     board: Board
     checklist: Callable[[str], None]
     """Opens the checklist of the VM with this name."""

@@ -99,6 +99,7 @@ class Controller:
             session_events=self.session_events,
             session_history=self.session_history,
             health_monitor=self.health_monitor,
+            guests=self.guests,
             board=board,
             checklist=checklist,
             logs=self.logs,

@@ -297,7 +297,7 @@ class MainScreen(StackedScreen[None]):
                 chosen.node,
                 assessment=self.controller.health_monitor.assessment,
                 since=self.controller.session_events.constraints_since,
-                traffic=self.controller.guests.traffic(vm) if vm else None,
+                traffic=self.controller.guests.traffic([vm]).get(vm.id) if vm else None,
             )
 
     def go_to(self, chosen: Selection) -> None:

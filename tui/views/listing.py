@@ -21,7 +21,8 @@ class VMsView(View[Listing]):
 
     def draw(self, cluster: Cluster) -> None:
         assessment = self.services.health_monitor.assessment
-        self.widget.show(cluster, assessment, self.services.board.marked)
+        traffic = self.services.guests.traffic(cluster.vms) if self.widget.shows_rates else {}
+        self.widget.show(cluster, assessment, self.services.board.marked, traffic)
 
     def highlighted(self) -> Selection:
         """The marks are those of the board."""

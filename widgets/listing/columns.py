@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
 from msgspec import Struct
@@ -10,9 +11,10 @@ from backends.analysis.health.problems import Grade, Problem
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
 from backends.analysis.uptime import Uptime
 from backends.model.cluster import VM, HypervisorState, Migration, Node
+from backends.model.guest import Traffic
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN as NO_NUMBER
-from backends.model.text import bytes_text, natural, percent_of, percent_text
+from backends.model.text import bytes_text, natural, percent_of, percent_text, rate_short
 from widgets.base.filter import list_words
 from widgets.base.lines import Span
 from widgets.base.marks import (
@@ -30,6 +32,7 @@ from widgets.base.marks import (
 )
 
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
+UNKNOWN_NUMBER: SortKey = (math.inf,)
 
 
 class Entry(Struct, frozen=True):
@@ -50,6 +53,7 @@ class Entry(Struct, frozen=True):
     reboot_unread: bool = False
     addresses: tuple[str, ...] = ()
     uptime: Uptime | None = None
+    traffic: Traffic = Traffic()
 
     @property
     def description(self) -> str:
@@ -103,7 +107,7 @@ def _name(entry: Entry) -> SortKey:
 
 def _number(value: float | None) -> SortKey:
     """Highest first; unknown last."""
-    return (1.0,) if value is None else (0.0, -value)
+    return UNKNOWN_NUMBER if value is None else (-value,)
 
 
 def _marked(mark: Mark) -> Span:
@@ -230,6 +234,18 @@ def _cpus(entry: Entry) -> float | None:
     return entry.vm.vcpus if entry.vm else entry.node.cpus if entry.node else None
 
 
+def _disk(entry: Entry) -> float | None:
+    return _add(entry.traffic.read_bytes_per_s, entry.traffic.written_bytes_per_s)
+
+
+def _network(entry: Entry) -> float | None:
+    return _add(entry.traffic.received_bytes_per_s, entry.traffic.sent_bytes_per_s)
+
+
+def _add(first: float | None, second: float | None) -> float | None:
+    return None if first is None or second is None else first + second
+
+
 _STATE = Column("state", _state, lambda e: (float(_state_rank(e)),), 11)
 _WRONG = Column("what is wrong", _problem, _problem_rank)
 _LOAD = Column("CPU", lambda e: _value(_cpu(e), percent_text(_cpu(e))), lambda e: _number(_cpu(e)),
@@ -250,12 +266,18 @@ DESCRIPTION = Column(
     lambda e: (e.description, Tone.TEXT),
     lambda e: _blank_last(e.description),
     24,
-    weight=-3,
+    weight=-5,
     leaves=36,
     share=0.2,
 )
 WRONG_OR_DESCRIPTION = replace(_WRONG, span=_problem_or_description, heading="problem/description")
 """The last column, where descriptions have no room for one of their own."""
+RATES = (
+    Column("disk", lambda e: _value(_disk(e), rate_short(_disk(e))), lambda e: _number(_disk(e)),
+           8, right=True, weight=-3, leaves=26),
+    Column("net", lambda e: _value(_network(e), rate_short(_network(e))),
+           lambda e: _number(_network(e)), 8, right=True, weight=-4, leaves=26),
+)  # fmt: skip
 
 VM_COLUMNS = (
     Column("VM", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16),
@@ -271,6 +293,7 @@ VM_COLUMNS = (
            6, right=True, weight=-2, leaves=26),
     Column("memory", lambda e: _value(_memory(e), bytes_text(_memory(e))),
            lambda e: _number(_memory(e)), 9, right=True, weight=2),
+    *RATES,
     Column("tags", lambda e: (" ".join(e.tags), Tone.MUTED),
            lambda e: _blank_last(" ".join(e.tags)), 12, weight=-1, leaves=26, share=0.1),
     DESCRIPTION,

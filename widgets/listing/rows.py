@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
@@ -12,10 +12,11 @@ from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.states import is_stale, silent_nodes
 from backends.analysis.uptime import measure_uptime
 from backends.model.cluster import Cluster
+from backends.model.guest import Traffic
 from backends.model.keys import own_key
 from backends.model.text import moment_text
 from widgets.base.filter import matches, parse_filter
-from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry
+from widgets.listing.columns import NODE_COLUMNS, UNKNOWN_NUMBER, VM_COLUMNS, Column, Entry
 
 
 class QuickFilter(StrEnum):
@@ -50,7 +51,9 @@ class Order(Struct, frozen=True):
         return NODE_COLUMNS if self.nodes else VM_COLUMNS
 
 
-def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterator[Entry]:
+def entries(
+    cluster: Cluster, assessment: Assessment, traffic: Mapping[str, Traffic], *, nodes: bool
+) -> Iterator[Entry]:
     """All possible lines."""
     if nodes:
         counts = Counter(vm.node for vm in cluster.vms)
@@ -84,11 +87,12 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
             reboot_unread=vm.id in assessment.restarted,
             addresses=assessment.addresses.get(vm.id, ()) if vm.node else (),
             uptime=None if stale else measure_uptime(vm, cluster.taken_at),
+            traffic=traffic.get(vm.id, Traffic()),
         )
 
 
 def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tuple[Entry, ...]:
-    """The lines in their order; equal ones by name."""
+    """The lines in their order; equal ones by name. Unknown numbers are last in both directions."""
     terms = parse_filter(order.text)
     left = [
         entry
@@ -99,6 +103,8 @@ def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tu
     column = next(each for each in order.columns if each.title == order.column)
     left.sort(key=order.columns[0].sorts)
     left.sort(key=column.sorts, reverse=order.reverse)
+    if order.reverse:
+        left.sort(key=lambda entry: column.sorts(entry) == UNKNOWN_NUMBER)
     return tuple(left)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -13,15 +14,16 @@ from textual.strip import Strip
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import VM, Cluster
+from backends.model.guest import Traffic
 from backends.model.replace import replace
 from widgets.base.lines import Background, Line, Span
 from widgets.base.marks import Tone
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.base.painted_list import PaintedList
 from widgets.base.text import cut, escape_control
-from widgets.listing.columns import ADDRESS, Column, Entry, aligned
+from widgets.listing.columns import ADDRESS, RATES, Column, Entry, aligned
 from widgets.listing.rows import Order, QuickFilter, entries, ordered
-from widgets.listing.widths import fit_columns
+from widgets.listing.widths import fit_columns, is_empty
 
 _Content = tuple[tuple[Span, ...], bool, bool]
 """What a line says, and whether the cursor is on it and it is marked."""
@@ -85,6 +87,8 @@ class Listing(PaintedList):
         self._cluster = Cluster()
         self._judged = Assessment()
         self._marked: frozenset[str] = frozenset()
+        self._traffic: Mapping[str, Traffic] = {}
+        self._entries: tuple[Entry, ...] = ()
         self._lines: tuple[Entry, ...] = ()
         self._widths: dict[Column, int] = {}
         self._places: dict[str, int] = {}
@@ -93,9 +97,16 @@ class Listing(PaintedList):
 
     # What is shown
 
-    def show(self, cluster: Cluster, assessment: Assessment, marked: frozenset[str]) -> None:
+    def show(
+        self,
+        cluster: Cluster,
+        assessment: Assessment,
+        marked: frozenset[str],
+        traffic: Mapping[str, Traffic],
+    ) -> None:
         """Draw this; lines with the same content are not painted again."""
         self._cluster, self._judged, self._marked = cluster, assessment, marked
+        self._traffic = traffic
         self._arrange()
 
     @property
@@ -115,6 +126,10 @@ class Listing(PaintedList):
     def shown(self) -> tuple[str, ...]:
         """The names of all lines, in their order."""
         return tuple(entry.key for entry in self._lines)
+
+    @property
+    def shows_rates(self) -> bool:
+        return any(column in self._widths for column in RATES)
 
     def find_addressed_vms(self) -> list[VM]:
         """Return the VMs whose addresses are in sight, or decide the order."""
@@ -143,8 +158,9 @@ class Listing(PaintedList):
 
     def _arrange(self) -> None:
         order = self.order
-        found = tuple(entries(self._cluster, self._judged, nodes=order.nodes))
-        widths = fit_columns(order.columns, found, self._room)
+        found = tuple(entries(self._cluster, self._judged, self._traffic, nodes=order.nodes))
+        self._entries = found
+        widths = fit_columns(order.columns, found, self._room, order.column)
         if widths != self._widths:
             self._widths = widths
             self._painted.clear()
@@ -268,10 +284,11 @@ class Listing(PaintedList):
         self._go(0 if which == 0 else len(self._lines) - 1)
 
     def action_sort(self) -> None:
-        shown = {column.title for column in self._widths}
-        titles = [column.title for column in self.order.columns if column.title]
-        at = titles.index(self.order.column) + 1
-        following = next(title for title in (*titles[at:], *titles) if title in shown)
+        """Sort by the next column that has something to show, even if it does not fit now."""
+        columns = self.order.columns
+        at = [column.title for column in columns].index(self.order.column) + 1
+        later = (column for column in (*columns[at:], *columns) if column.title)
+        following = next(each.title for each in later if not is_empty(each, self._entries))
         self.change(replace(self.order, column=following, reverse=False))
 
     def action_reverse(self) -> None:

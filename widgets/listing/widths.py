@@ -12,22 +12,29 @@ _ESSENTIAL = 9
 
 
 def fit_columns(
-    columns: Sequence[Column], entries: Sequence[Entry], room: int
+    columns: Sequence[Column], entries: Sequence[Entry], room: int, sorted_by: str
 ) -> dict[Column, int]:
     """Return the columns that fit into so many cells, with their widths. The last gets the rest.
 
-    `entries` includes the lines that a filter hides, so that typing one moves no column.
+    `entries` includes the lines that a filter hides, so that typing one moves no column. The
+    column with the title `sorted_by` never gives way.
     """
     *others, last = columns
     widths = {column: _measure(column, entries, room) for column in others}
     widths = {column: width for column, width in widths.items() if width}
-    for column in sorted(widths, key=lambda column: column.weight):
+    optional = [column for column in widths if column.title != sorted_by]
+    for column in sorted(optional, key=lambda column: column.weight):
         if column.weight >= _ESSENTIAL or _count_rest(widths, room) >= column.leaves:
             break
         del widths[column]
         if column is DESCRIPTION:
             last = WRONG_OR_DESCRIPTION
     return {**widths, last: _count_rest(widths, room)}
+
+
+def is_empty(column: Column, entries: Sequence[Entry]) -> bool:
+    """Return whether the column is left out at any width, because no line has a text for it."""
+    return bool(column.share) and not _measure(column, entries, 0)
 
 
 def _measure(column: Column, entries: Sequence[Entry], room: int) -> int:

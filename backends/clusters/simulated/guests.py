@@ -9,7 +9,7 @@ from backends.clusters.simulated.state import Guest, Host, State
 from backends.model.findings import Probe
 
 _BYTES_PER_S = {"block.0.rd": 9e5, "block.0.wr": 4e5, "net.0.rx": 2e5, "net.0.tx": 6e5}
-"""For each vCPU."""
+"""For each vCPU, at a load of 10 %."""
 
 
 def find_guests(state: State, host: Host, probe: Probe) -> list[Guest]:
@@ -31,8 +31,10 @@ def print_addresses(state: State, _host: Host, probe: Probe) -> str:
 
 
 def print_traffic(state: State, host: Host, probe: Probe) -> str:
-    return "".join(
-        f"  {name}.bytes={round(rate * guest.vcpus * state.now)}\n"
-        for guest in find_guests(state, host, probe)
-        for name, rate in _BYTES_PER_S.items()
-    )
+    wants_all = probe.script.endswith(" --list-active")
+    lines = []
+    for guest in state.known_to(host.name) if wants_all else find_guests(state, host, probe):
+        work = guest.vcpus * guest.load_percent / 10 * state.now
+        lines.append(f"Domain: '{guest.domain}'")
+        lines += [f"  {name}.bytes={round(rate * work)}" for name, rate in _BYTES_PER_S.items()]
+    return "\n".join(lines)

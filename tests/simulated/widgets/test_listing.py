@@ -14,6 +14,7 @@ from textual.pilot import Pilot
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.model.cluster import Cluster, Migration, NodeState, Operation, Phase, VMState
+from backends.model.guest import Traffic
 from backends.model.replace import replace
 from support.core.clusters import NODES, make_cluster, vm
 from widgets.listing.view import Listing
@@ -28,6 +29,7 @@ PICTURE = replace(
     migrations=(Migration("mail", "alpha", "bravo", Phase.COPYING),),
     nodes=(*NODES[:2], replace(NODES[2], state=NodeState.UNCLEAN)),
 )
+TRAFFIC = {"web2": Traffic(1024, 0, 5, 5), "web10": Traffic(1 << 20, 2 << 20), "db": Traffic(9)}
 
 
 class ListingApp(App[None]):
@@ -43,7 +45,7 @@ class ListingApp(App[None]):
     def show(self, cluster: Cluster) -> None:
         self.cluster = cluster
         assessment = Assessment(judge_health(cluster, HealthInputs()))
-        self.query_one(Listing).show(cluster, assessment, self.marked)
+        self.query_one(Listing).show(cluster, assessment, self.marked, TRAFFIC)
 
     @on(Listing.Highlighted)
     def _highlighted(self, event: Listing.Highlighted) -> None:
@@ -91,6 +93,20 @@ async def test_the_cursor_follows_its_vm_through_every_order() -> None:
         await pilot.press("R")
         assert view.shown.index("web10") == 0
         assert "▌ web10" in text(view, 1)
+
+
+async def test_a_narrow_list_shows_the_rate_that_it_is_sorted_by_and_unknown_is_last() -> None:
+    async with listing(size=(80, 12)) as (_, view, pilot):
+        assert not view.shows_rates
+        await pilot.press(*"s" * 10)
+        assert view.shows_rates
+        assert "disk▾" in text(view, 0)
+        assert "3M/s" in text(view, 1)
+        assert view.shown == ("web10", "web2", "db", "mail")
+        await pilot.press("R")
+        assert view.shown == ("web2", "web10", "db", "mail")
+        await pilot.press("s", "s")  # No VM has tags or a description.
+        assert view.order.column == "what is wrong"
 
 
 async def test_a_click_on_a_head_sorts_by_it_and_again_the_other_way() -> None:

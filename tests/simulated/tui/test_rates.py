@@ -1,0 +1,41 @@
+"""When the nodes are asked for the disk and network rates of their guests."""
+
+import asyncio
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.model.findings import Facts
+from backends.model.replace import replace
+from support.app_operator import at_the_app
+
+
+def record_questions(backend, monkeypatch, *, hanging, silent):
+    """Return a list that gets the node of each question about rates."""
+    asked, collect = [], backend.collect
+
+    async def record(node, probes):
+        if probes[0].name == "guest traffic":
+            asked.append(node)
+            if node == hanging:
+                await asyncio.Event().wait()
+            if node == silent:
+                return Facts(node, error="timed out")
+        return await collect(node, probes)
+
+    monkeypatch.setattr(backend, "collect", record)
+    return asked
+
+
+async def test_only_visible_rates_are_read_and_a_silent_node_holds_up_no_other(
+    journal, monkeypatch
+):
+    backend = SimulatedBackend(3, 12, 1, 0, "calm")
+    asked = record_questions(backend, monkeypatch, hanging="alpha", silent="bravo")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        await operator.press("2")
+        await operator.until_sees("if moved")
+        assert not asked
+        listing = operator.main.switcher.view.widget
+        listing.change(replace(listing.order, column="disk"))
+        await operator.until_sees("/s")
+        assert sorted(asked) == ["alpha", "bravo", "charlie", "charlie"]
+        assert backend.cluster.vm(listing.shown[0]).node == "charlie"
