@@ -52,7 +52,8 @@ def _move_report_to_hosts(command: click.Command, parameters: dict[str, Any]) ->
 
     Raises `click.UsageError` if it stands in place of a required name.
     """
-    if nodes := parameters.get("nodes"):
+    nodes = parameters.get("nodes")
+    if nodes and isinstance(nodes, tuple):  # For the demo, it is a number.
         files = [word for word in nodes if names_file(word) and ("/" in word or lexists(word))]
         parameters["nodes"] = tuple(word for word in nodes if word not in files)
         parameters["hosts"] += tuple(files)
