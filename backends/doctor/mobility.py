@@ -26,6 +26,9 @@ from backends.model.plan import Action, ActionKind, Verdict
 SECOND_LOOKS_S = 5.0
 """Time limit for the second questions, about VMs that a standby would not migrate live."""
 _AT_ONCE = 20
+_NOT_CHECKED = Mobility(
+    MobilityKind.UNKNOWN, "Pacemaker would migrate it live, but a report cannot show if that works"
+)
 
 
 class Standbys(Struct, frozen=True):
@@ -68,8 +71,7 @@ async def assess_mobility(
         for vm, verdict in by_standby(cluster, node, actions).items():
             found[vm] = mobility_of(cluster, verdict, report)
     found |= await _second_looks(backend, cluster, found, report)
-    if cluster.report:  # Only the nodes could tell whether these migrations would work.
-        found |= {vm: UNKNOWN for vm, each in found.items() if each.kind is MobilityKind.LIVE}
+    found = {vm: _doubt_in_report(cluster, each) for vm, each in found.items()}
     starting = (vm for vm in cluster.vms if vm.state is VMState.STARTING)
     return found | {vm.id: from_configuration(vm) for vm in starting}
 
@@ -81,11 +83,16 @@ def mobility_of(cluster: Cluster, verdict: Verdict, report: Report) -> Mobility:
     return of_verdict(adjusted, fails=fails)
 
 
+def _doubt_in_report(cluster: Cluster, mobility: Mobility) -> Mobility:
+    return _NOT_CHECKED if cluster.report and mobility.kind is MobilityKind.LIVE else mobility
+
+
 def best_mobility(cluster: Cluster, verdicts: Iterable[Verdict], report: Report) -> Mobility:
     """The best that the verdicts of all nodes on one VM allow. The node where it runs does not
     count."""
     elsewhere = (each for each in verdicts if each.node not in _nodes_of(cluster, each))
-    return best(mobility_of(cluster, verdict, report) for verdict in elsewhere)
+    found = best(mobility_of(cluster, verdict, report) for verdict in elsewhere)
+    return _doubt_in_report(cluster, found)
 
 
 def _nodes_of(cluster: Cluster, verdict: Verdict) -> set[str | None]:

@@ -136,7 +136,7 @@ class LogService:
         else:
             self._since = self._began_at - _AROUND_S * self._stretch
         self.changed()
-        if self._watched:
+        if self._watched and not self._runner.backend.cluster.report:
             self._runner.ui.run_in_background(GROUP, self._follow, exclusive=True)
 
     async def _follow(self) -> None:
@@ -194,6 +194,8 @@ class LogService:
         return " · ".join(words)
 
     def _why_empty(self) -> str:
+        if self._runner.backend.cluster.report:
+            return "This tab needs a live cluster. Unpack the report to read its logs."
         if self._read.portion is None or not self._read.portion.has_past:
             return "The logs are being read."
         since = moment_text(self._since, self._clock())

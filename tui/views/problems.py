@@ -23,6 +23,7 @@ from widgets.base.text import escape_control
 
 _FAILURE = Mark(HAS_FAILED.glyph, "failure", Tone.MUTED)
 _CONSTRAINT = Mark(CONSTRAINT_LEFT.glyph, "constraint", Tone.MUTED)
+_UNKNOWN = Mark("?", "unknown", Tone.MUTED)
 _STEP = Mark(" →", "next", Tone.STRONG)
 _DOWN = Mark(" └", "down", Tone.BAD)
 _Row = tuple[Mark, str, Selection]
@@ -78,7 +79,10 @@ def _rows(
     cluster: Cluster, health: Health, errors: Errors, now: float
 ) -> Iterator[tuple[str, _Row]]:
     """By keys that stay the same while a text counts down."""
-    if not health.urgent:
+    if cluster.report:
+        text = cluster.limitation or "a report does not show problems of libvirt and the guests"
+        yield "report", (_UNKNOWN, text, Selection())
+    elif not health.urgent:
         text = "No problem was found. Tab shows what could go wrong."
         yield "fine", (GRADE_MARKS[Grade.FINE], text, Selection())
     for cause in health.urgent:
