@@ -68,7 +68,12 @@ _REMEDIES = (
         (Topic.NAMES,),
     ),
     Remedy(
-        "unable to connect to server|connect to host|no route to host|failed to connect socket",
+        "failed to connect socket.*(no such file|connection refused)",
+        "check that libvirt on {node} runs, and that it starts before Pacemaker and stops after it",
+        (Topic.LIBVIRT,),
+    ),
+    Remedy(
+        "unable to connect to server|connect to host|no route to host",
         "check that libvirt on {node} runs and can be reached; open the port of the migration URI"
         " and 49152-49215 there, to the other nodes only",
         (Topic.TRANSPORT, Topic.LIBVIRT),

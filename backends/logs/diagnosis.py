@@ -17,8 +17,11 @@ from backends.model.logs import Gap, Level, LogLine, Source
 from backends.model.text import all_of
 from backends.model.virsh_errors import drop_banner, quotes_ssh
 
+_MIGRATED = "shutting down, reason=migrated"
+"""libvirt logs this on the source once the guest runs on the target."""
 CANDIDATES = (
-    "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process|" + RESULTS
+    "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process|"
+    f"{_MIGRATED}|{RESULTS}"
 )
 """A pattern of `LogRequest` for all lines that are looked at here."""
 _SLACK_S = 2.5
@@ -45,7 +48,16 @@ _CONSEQUENCE = re.compile(
 """What one end sees when the other has failed."""
 _OF_OPTION = re.compile(r"\S+: -\w+ ")
 """While QEMU starts, its errors begin with the option that it could not apply."""
-_DECORATION = re.compile(r"^error: |^\w+:\d+ : |\d{4}-\d\d-\d\dT[\d:.]+Z |-\w+ \{.*\}: ")
+_DECORATION = re.compile(
+    r"^error: |^\w+:\d+ : |\d{4}-\d\d-\d\dT[\d:.]+Z |-\w+ \{.*\}: | total-vm:.*"
+)
+_PREAMBLE = re.compile(
+    r"^(?:(?:failed to connect to the hypervisor[ ;]+(?:error: )?|internal error: "
+    r"|operation failed: |process exited while connecting to monitor: "
+    r"|qemu unexpectedly closed the monitor(?: \(vm='[^']*'\))?: )(?=\S))+",
+    re.IGNORECASE,
+)
+"""What virsh and libvirt say before they come to the cause."""
 
 
 def period(operation: FailedOperation) -> tuple[float, float]:
@@ -61,20 +73,33 @@ def diagnose(
     since, until = period(operation)
     lines = sorted((line for line in lines if since <= line.at <= until), key=lambda line: line.at)
     during = [line for line in lines if line.at <= operation.ended + _SLACK_S]
+    arrived = _find_arrival(operation, during)
+    # An error after which the migration went on is not why it was counted as failed.
+    suspects = [line for line in during if arrived is None or line.at >= arrived]
     messages = [
         *_find_late_errors(operation, lines),
         *_quote_fence_agent(operation, during),
         *_output(operation, during),
-        *_errors(operation, during),
+        *_errors(operation, suspects),
     ]
     if not messages:
         missing = next((f"{g.node}: {g.reason}" for g in gaps if g.node in operation.nodes), None)
         absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
-        return OperationError(operation, missing=missing or absent)
+        return OperationError(operation, missing=missing or absent, had_arrived=arrived is not None)
     node, message = min(messages, key=lambda each: _is_consequence(each[1]))
+    message = _PREAMBLE.sub("", message)
     if len(message) > _LONGEST:
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
-    return OperationError(operation, message, node)
+    return OperationError(operation, message, node, had_arrived=arrived is not None)
+
+
+def _find_arrival(operation: FailedOperation, lines: Sequence[LogLine]) -> float | None:
+    """Return when libvirt completed a migration, if it did so before the operation failed."""
+    if operation.task != "migrate_to" or operation.peer is None:
+        return None
+    own = (line for line in lines if line.node == operation.node and operation.resource in line.vms)
+    times = (line.at for line in own if line.source is Source.QEMU and _MIGRATED in line.text)
+    return next((at for at in times if operation.began <= at <= operation.ended + 1), None)
 
 
 def _find_late_errors(

@@ -18,8 +18,9 @@ _SAYS_NOTHING = re.compile(
 def cite(message: str, resource: str = "") -> str:
     """Prepare another program's message for use in a sentence. Drop the name of the resource, which
     agents put first, and quote the rest if it has colons of its own."""
-    message = message.removeprefix(f"{resource}: ")
-    return '"' + message.replace('"', "'") + '"' if ": " in message else message
+    message, mark, origin = message.removeprefix(f"{resource}: ").partition(" (logged by ")
+    quoted = '"' + message.replace('"', "'") + '"' if ": " in message else message
+    return quoted + mark + origin
 
 
 class FailedOperation(Struct, frozen=True):
@@ -54,16 +55,23 @@ class FailedOperation(Struct, frozen=True):
 
 class OperationError(Struct, frozen=True):
     """The `message` of libvirt, QEMU or the agent, and the `node` that has logged it. If there is
-    none, `missing` says why."""
+    none, `missing` says why. `had_arrived`: whether libvirt had completed the migration that
+    Pacemaker counts as failed."""
 
     operation: FailedOperation
     message: str | None = None
     node: str | None = None
     missing: str | None = None
+    had_arrived: bool = False
 
     def added_to(self, text: str) -> str:
         """A sentence about the failure, with this error in place of a reason that says nothing."""
         operation = self.operation
+        if self.had_arrived:
+            what, colon, reason = text.partition(": ")
+            text = f"{what}, although the guest had arrived on {operation.peer}{colon}{reason}"
+            if self.message is None and operation.lacks_reason:
+                return text.removesuffix(f": {cite(operation.reason, operation.resource)}")
         if self.message is None:
             unknown = f"{text}; the real error is not known ({self.missing})"
             return unknown if operation.lacks_reason else text

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from backends.analysis.remedies import fix_for
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory, Moment
 from backends.history.why.attribution import ExplainedTimeline, explain_timeline
@@ -146,7 +147,8 @@ async def _with_decision(
     savings: list[Alternative] = []
     if case.is_harmed:
         slowest_s = slowest_copy_s(case.vm, inputs)
-        doubts += _unproven(chain, slowest_s)
+        if not any(map(fix_for, explanation.errors)):  # More time would not have cured those.
+            doubts += _unproven(chain, slowest_s)
         for what_if in what_ifs(case, chain, slowest_s):
             try:
                 own = await _planned(record, case, what_if)
@@ -173,7 +175,8 @@ def _in_full(case: Case, chain: CausalChain) -> Action:
     """The decision with its reason."""
     changed = [each.text for each in chain[:-1]][-1:]
     reason = reason_of(case.decided, case.decision, case.decisive, "".join(changed))
-    for error in (each.error for each in chain if each.error and each.error.message):
+    errors = (each.error for each in chain if each.error)
+    for error in (each for each in errors if each.message or each.had_arrived):
         if reason and reason.endswith(cite(error.operation.reason, error.operation.resource)):
             reason = error.added_to(reason)
     return replace(case.decided, reason=reason)

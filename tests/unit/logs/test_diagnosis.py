@@ -53,6 +53,52 @@ def test_a_line_that_names_no_vm_is_marked():
     assert error.message == "No space left (logged by libvirt on bravo at that time)"
 
 
+def test_the_mark_is_not_part_of_the_quotation():
+    killed = "Out of memory: Killed process 7 (qemu-kvm) total-vm:9000kB, anon-rss:800kB"
+    error = diagnose(MIGRATION, [line(killed, "bravo", Source.KERNEL, ())], [])
+    assert '"Out of memory: Killed process 7 (qemu-kvm)" (logged by kernel' in str(error)
+
+
+@pytest.mark.parametrize(
+    "preamble",
+    [
+        "internal error: process exited while connecting to monitor: ",
+        "internal error: QEMU unexpectedly closed the monitor (vm='web1'): ",
+        "operation failed: ",
+        "failed to connect to the hypervisor error: ",
+        r"failed to connect to the hypervisor\nerror: ",
+    ],
+)
+def test_only_the_cause_is_quoted(preamble):
+    output = line(f"web1_migrate_to_0@alpha output [ error: {preamble}No space left ]")
+    assert diagnose(MIGRATION, [output], []).message == "No space left"
+
+
+def test_no_port_is_opened_for_a_local_socket():
+    said = "Failed to connect socket to '/run/libvirt/libvirt-sock': No such file or directory"
+    fix = fix_for(diagnose(MIGRATION, [line(f"web1_migrate_to_0@alpha output [ {said} ]")], []))
+    assert "libvirt on bravo runs" in fix and "port" not in fix
+
+
+def migrated(node="alpha", at=109, vm="web1"):
+    return LogLine(at, node, Source.QEMU, Level.INFO, "", "shutting down, reason=migrated", (vm,))
+
+
+def test_a_guest_may_have_arrived_although_its_migration_failed():
+    harmless = line("Unable to write to devices.deny", "bravo", Source.LIBVIRT, (), at=101)
+    said = "migrate_to of web1 failed on alpha, although the guest had arrived on bravo"
+    assert str(diagnose(MIGRATION, [harmless, migrated()], [])) == said
+    output = line("web1_migrate_to_0@alpha output [ error: No space left ]")
+    assert str(diagnose(MIGRATION, [migrated(), output], [])) == f"{said}: No space left"
+
+
+@pytest.mark.parametrize(
+    "other", [migrated("bravo"), migrated(at=99), migrated(at=112), migrated(vm="db1")]
+)
+def test_other_migrations_prove_no_arrival(other):
+    assert not diagnose(MIGRATION, [other], []).had_arrived
+
+
 @pytest.mark.parametrize(
     ("node", "cause"),
     [
