@@ -26,10 +26,13 @@ ASK = (
 _LINE = re.compile(rf"([^/:]+)\.log[^:]*:(?:{_ENDED}|{_SIGNALLED})")
 _OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)|from pid 1\b|^[12]\b")
 """libvirt is not init, and sends neither SIGHUP nor SIGINT."""
+_UNNAMED_SENDER = re.compile(r"from pid (\d+)(?: \(<unknown|\s*$)")
+"""QEMU may not be allowed to see libvirt, and a program such as `pkill` has gone by then."""
 _QEMU_ENDS_WITHIN_S = 120.0
 """QEMU has ended this long after the signal."""
 _LIVES_ON = frozenset({"migrated", "saved", "failed", "daemon"})
 """The guest has left the node, or had not begun there."""
+_SHUT_DOWN = "shutdown"
 _FORCED = "destroyed"
 _CRASHED = "crashed"
 """libvirt also logs this when it starts, and misses a process that has ended long before."""
@@ -37,7 +40,7 @@ _KILLED = "killed"
 """No word of libvirt, which takes a signal from another program for a shutdown."""
 _HOW = {
     _KILLED: "another program had ended its QEMU process",
-    "shutdown": "it had shut down by itself",
+    _SHUT_DOWN: "it had shut down by itself",
     _FORCED: "somebody had killed its QEMU process, as `virsh destroy` does",
     _CRASHED: "its QEMU process had crashed or been killed",
 }
@@ -48,12 +51,14 @@ _SLACK_S = 1.5
 
 
 class GuestEnd(Struct, frozen=True):
-    """`reason`: libvirt's word for it. `signal`: that of another program, and its sender."""
+    """`reason`: libvirt's word for it. `signal`: that of another program, and its sender.
+    `unnamed_pid`: the sender of the signal, if it is not known whether that was libvirt."""
 
     node: str
     at: float
     reason: str
     signal: str = ""
+    unnamed_pid: str = ""
 
     @property
     def was_abrupt(self) -> bool:
@@ -69,6 +74,8 @@ class GuestEnd(Struct, frozen=True):
     def text(self) -> str | None:
         if self.signal:
             return f"{_HOW[_KILLED]} with signal {self.signal}"
+        if self.reason == _SHUT_DOWN and self.unnamed_pid:
+            return f"{_HOW[_SHUT_DOWN]}, or a program (pid {self.unnamed_pid}) had ended it"
         return _HOW.get(self.reason)
 
 
@@ -93,11 +100,11 @@ def parse(node: str, answer: bytes) -> dict[str, list[GuestEnd]]:
         signal_at, sender = signals.pop(domain, (at, ""))
         if reason in _LIVES_ON:
             continue
-        if 0 <= at - signal_at <= _QEMU_ENDS_WITHIN_S:
-            if _OTHER_SENDER.search(sender):
-                continue
-            at = signal_at
-        found.setdefault(domain, []).append(GuestEnd(node, at, reason))
+        if not 0 <= at - signal_at <= _QEMU_ENDS_WITHIN_S:
+            signal_at, sender = at, ""
+        if not _OTHER_SENDER.search(sender):
+            pid = "".join(_UNNAMED_SENDER.findall(sender))
+            found.setdefault(domain, []).append(GuestEnd(node, signal_at, reason, unnamed_pid=pid))
     return {domain: sorted(each, key=lambda end: end.at) for domain, each in found.items()}
 
 

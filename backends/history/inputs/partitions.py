@@ -10,6 +10,7 @@ from backends.model.cluster import NodeState
 GONE = frozenset({NodeState.OFFLINE, NodeState.UNCLEAN})
 NEAR_S = 60.0
 """The other nodes notice within this time that a node is missing."""
+WENT_ON_ALONE = "it continued alone, without quorum"
 
 
 def of_the_cluster(inputs: Sequence[TransitionInput]) -> list[TransitionInput]:
@@ -18,12 +19,16 @@ def of_the_cluster(inputs: Sequence[TransitionInput]) -> list[TransitionInput]:
     return [each for each in inputs if each.quorum is not False or not is_cut_off(each, inputs)]
 
 
-def went_on_alone(node: str, at: float, inputs: Sequence[TransitionInput]) -> bool:
+def went_on_alone(node: str, at: float, fenced: float, inputs: Sequence[TransitionInput]) -> bool:
     """Whether a node that the others had lost made decisions of its own at about that time. Then it
-    was alive, but cut off. If none of its inputs is left, this cannot be known."""
-    return any(
-        each.dc == node and each.quorum is False and abs(each.at - at) <= NEAR_S for each in inputs
-    )
+    was alive, but cut off. If none of its inputs is left, this cannot be known.
+
+    A node that boots is alone too, so an input proves nothing if it was written after the node was
+    `fenced`, or by a Pacemaker that had never seen the others.
+    """
+    alone = (each for each in inputs if each.dc == node and each.quorum is False)
+    near = (each for each in alone if abs(each.at - at) <= NEAR_S and each.at < fenced)
+    return any(each.nodes.keys() - each.node_states.unseen - {node} for each in near)
 
 
 def is_cut_off(each: TransitionInput, inputs: Sequence[TransitionInput]) -> bool:

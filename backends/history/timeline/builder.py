@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
+from math import inf
 from types import MappingProxyType
 
 from msgspec import Struct
 
 from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.logged_times import LoggedTime
-from backends.history.inputs.partitions import GONE, of_the_cluster, went_on_alone
+from backends.history.inputs.partitions import GONE, WENT_ON_ALONE, of_the_cluster, went_on_alone
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.diff import changes, lost_text, rules_on_time
 from backends.history.timeline.grouping import (
@@ -95,8 +96,9 @@ def ungrouped_timeline(
     fencings = _date_fencings(fencings, changed, inputs)
 
     noted = _drop_repeated_fencings(changed, fencings)
-    noted = [replace(each, entry=_mark_cut_off(each.entry, all_inputs)) for each in noted]
     noted += [UngroupedEntry(each, _find_input_showing(each.at, decided)) for each in fencings]
+    fenced = [each.entry for each in noted if each.entry.kind == FENCED]
+    noted = [replace(each, entry=_mark_cut_off(each.entry, fenced, all_inputs)) for each in noted]
     noted += _list_operations(inputs, fencings, decided)
 
     # These two are dated by the events above.
@@ -232,13 +234,18 @@ def _find_already_lost(first: TransitionInput) -> Iterator[Entry]:
             yield Entry(first.at, LOST, Severity.BAD, text, node=name)
 
 
-def _mark_cut_off(entry: Entry, inputs: Sequence[TransitionInput]) -> Entry:
+def _mark_cut_off(
+    entry: Entry, fenced: Sequence[Entry], inputs: Sequence[TransitionInput]
+) -> Entry:
     """Say of a lost node if it was only cut off. To the other nodes, that looks the same as a dead
     one."""
-    if entry.kind != LOST or not went_on_alone(entry.node or "", entry.at, inputs):
+    if entry.kind != LOST:
         return entry
-    reason = "it continued alone, without quorum"
-    return replace(entry, text=f"{entry.text}; it was cut off: {reason}", reason=reason)
+    later = (each.at for each in fenced if each.node == entry.node and each.at >= entry.at)
+    if not went_on_alone(entry.node or "", entry.at, min(later, default=inf), inputs):
+        return entry
+    text = f"{entry.text}; it was cut off: {WENT_ON_ALONE}"
+    return replace(entry, text=text, reason=WENT_ON_ALONE)
 
 
 def _find_earliest_time(fencing: Entry, first: TransitionInput) -> float:

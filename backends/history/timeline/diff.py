@@ -181,7 +181,7 @@ def _of_node(
     at, author = after.at, who(after)
     leaves = name in after.node_states.leaving - before.node_states.leaving
     if leaves and new not in GONE:
-        text = f"{name} is being shut down: Pacemaker was told to stop there, and its VMs leave it"
+        text = f"Pacemaker was told to stop on {name}"  # The node itself may stay up.
         return Entry(at, "shutdown", Severity.WARNING, text, node=name)
     if old is None or old is new:
         return None

@@ -9,9 +9,11 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from math import inf
 
 from backends.history.inputs.guest_ends import Ends, GuestEnd, end_of
 from backends.history.inputs.logged_times import Logged, LoggedTime
+from backends.history.inputs.partitions import WENT_ON_ALONE
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.grouping import FENCED, LOST
 from backends.history.timeline.vm_events import DID_NOT_RUN, POWER_CUT, active_on
@@ -145,6 +147,8 @@ class _Guest:
     def _begin_from_event(self, entry: Entry, place: str | None) -> _Down | None:
         """Begin the outage of which this event is the first sign; `None` if it begins none."""
         if entry.kind == _STOPPED:
+            if self._runs_elsewhere(entry, place):
+                return None  # After a failed migration, Pacemaker stops the target too.
             if place is None and self._has_only_failed(entry):
                 return self._begin_outage(OutageKind.NOT_STARTED, entry.node, entry.at)
             return self._begin_outage(OutageKind.STOPPED, entry.node, entry.at)
@@ -154,6 +158,11 @@ class _Guest:
             stopped = self._infer_stop(OutageKind.STOPPED, entry, place)
             return stopped or self._begin_outage(OutageKind.NOT_STARTED, entry.node, entry.at)
         return None
+
+    def _runs_elsewhere(self, stop: Entry, place: str | None) -> bool:
+        """Return whether the guest ran only on another node than that of a stop."""
+        before = self._find_input_before(stop.at)
+        return before is not None and stop.node != place and active_on(before, self.vm) == (place,)
 
     def _has_only_failed(self, stop: Entry) -> bool:
         """Return whether a stop follows nothing but failed starts and probes."""
@@ -275,18 +284,16 @@ def _date_by_node_loss(
     since = max([noticed - NOTICED_S, *earlier])
     tokens = [e for e in logged if e.what is Logged.LAST_TOKEN and e.at > since]
     heard = [e.at for e in tokens if e.node != outage.node and e.at <= (fenced or noticed)]
-    began_by = fenced if _was_missed(outage, of_nodes) else None
+    last = max(heard, default=-inf)
+    # There is no loss if the node was fenced as a member of the cluster.
+    losses = [e for e in of_nodes if (e.kind, e.node, e.at) == (LOST, outage.node, noticed)]
+    missed_token = any(e.node == outage.node and abs(e.at - last) <= _ROUND_S for e in tokens)
+    if missed_token or any(each.reason == WENT_ON_ALONE for each in losses):
+        return outage if fenced is None else replace(outage, began=fenced, recorded=noticed)
+    began_by = fenced if losses else None
     if not heard:
         return replace(outage, began_by=began_by)
-    last = max(heard)
-    if any(e.node == outage.node and abs(e.at - last) <= _ROUND_S for e in tokens):
-        return outage if fenced is None else replace(outage, began=fenced, recorded=noticed)
     return replace(outage, began=last, recorded=noticed, began_by=began_by)
-
-
-def _was_missed(outage: Outage, of_nodes: Sequence[Entry]) -> bool:
-    """Return whether the node was lost first, and not fenced as a member of the cluster."""
-    return any((e.kind, e.node, e.at) == (LOST, outage.node, outage.began) for e in of_nodes)
 
 
 def _find_fencing_time(

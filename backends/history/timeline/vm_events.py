@@ -145,11 +145,12 @@ def _find_stops_after_arrivals(done: Sequence[tuple[Operation, int]]) -> set[Ope
     return stops
 
 
-def _in_order(each: tuple[Operation, int]) -> tuple[float, bool, int]:
-    """Histories have whole seconds, and call ids count on each node alone. A VM is stopped on one
-    node before it is started on another."""
-    operation, _ = each
-    return operation.at or 0.0, operation.task == "start", operation.call_id
+def _in_order(each: tuple[Operation, int]) -> tuple[float, int, bool, int]:
+    """Histories have whole seconds, and call ids count on each node alone. Within a second and one
+    input, a VM is stopped or fails to start on one node before it is started on another."""
+    operation, number = each
+    has_started = operation.task == "start" and operation.succeeded
+    return operation.at or 0.0, number, has_started, operation.call_id
 
 
 def _has_failed(operation: Operation) -> bool:

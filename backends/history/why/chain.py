@@ -7,7 +7,14 @@ from math import inf
 
 from msgspec import Struct
 
-from backends.history.timeline.grouping import ENDED, LOST, VM_DOWN
+from backends.history.timeline.grouping import (
+    ENDED,
+    FAILED_STOPS,
+    FENCED,
+    FENCING_FAILED,
+    LOST,
+    VM_DOWN,
+)
 from backends.history.timeline.moves import is_safeguard
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
 
@@ -19,6 +26,7 @@ _SAME_S = 120.0
 _SLACK_S = 1.5
 _MINUTE_S = 60.0
 _STANDBY = ("standby", "standby-over")
+_LOSSES = (LOST, FENCED, FENCING_FAILED)
 
 
 class EventRef(Struct, frozen=True):
@@ -39,7 +47,7 @@ def chain_of(
     near: float | None = None,
 ) -> CausalChain:
     """The entries from the first cause to the event of the subject that matters most: for a VM its
-    newest outage that nobody wanted, or else the worst event.
+    newest outage that nobody wanted, for a node its loss or fencing, or else the worst event.
 
     `meant`: the event to explain instead. `near`: a time that was given, as it is printed; the
     event of that time counts. `until`: later events do not count.
@@ -52,7 +60,8 @@ def chain_of(
     else:
         # That one of its VMs is still down says less of a node than its own loss.
         own = [way for way in own if way[-1].kind != "vm-down" or way[-1].vm == subject] or own
-        way = _worst_event(own, own if near is None else _at_time(own, near), subject)
+        asked = own if near is None else _at_time(own, near)
+        way = _worst_event(own, _find_losses(own, asked, subject) or asked, subject)
     return (*_conditions(way, entries), *way) if way else ()
 
 
@@ -78,6 +87,23 @@ def _at_time(own: Sequence[CausalChain], near: float) -> Sequence[CausalChain]:
                 return found
     during = [way for way in own if _covers(way[-1].outage, near)]
     return during or own
+
+
+def _find_losses(
+    own: Sequence[CausalChain], asked: Sequence[CausalChain], node: str
+) -> list[CausalChain]:
+    """The losses and fencings of a node among the events that were asked about, or else those with
+    the same first cause."""
+    losses = [way for way in own if way[-1].node == node and way[-1].kind in _LOSSES]
+    first_causes = [way[0] for way in asked]
+    related = [way for way in losses if way[0] in first_causes and not _is_only_unclean(way)]
+    return [way for way in related if way in asked] or related
+
+
+def _is_only_unclean(way: CausalChain) -> bool:
+    """Whether a node counts as lost only because a stop had failed, and was then fenced for it."""
+    is_fenced = any(each.kind in _LOSSES for each in way[-1].effects)
+    return way[-1].kind == LOST and is_fenced and any(each.kind in FAILED_STOPS for each in way)
 
 
 def _covers(outage: Outage | None, at: float) -> bool:

@@ -47,7 +47,7 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
     found += [
         Obstacle(node, _OF_NODES[state]) for node, state in then.nodes.items() if state in _OF_NODES
     ]
-    found += [Obstacle(node, "it was being shut down") for node in sorted(then.node_states.leaving)]
+    found += [Obstacle(node, "Pacemaker was stopping") for node in sorted(then.node_states.leaving)]
     return tuple(dict.fromkeys(found))
 
 

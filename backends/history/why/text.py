@@ -16,6 +16,9 @@ from backends.model.timeline import Entry, Outage, OutageKind, Severity
 CASUALTIES = "This took down"
 _LEADS_TO_STOP_S = 900.0
 """A guest may take this long to shut down after the failure for which it is recovered."""
+_NOT_STOPPED = (
+    "Without that file the agent cannot stop a guest, so it may have kept running on {node}"
+)
 _WHAT = {
     OutageKind.REBOOTED: "was rebooted",
     OutageKind.STOPPED: "was shut down",
@@ -33,6 +36,8 @@ def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Ou
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
     if casualties:
         vms = dict.fromkeys(each.vm for each in casualties)
+        if stops := [each for each in chain[:-1] if each.kind in FAILED_STOPS]:
+            what = f"{what}, because {stops[-1].text}"
         return f"{what}. {CASUALTIES} {', '.join(vms)}"
     if (witness := find_guest_end(chain)) is not None:
         return _explain_guest_end(what, witness, chain, kept_down)
@@ -49,7 +54,14 @@ def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Ou
     if event.kind.startswith(COPIES) and outage is None and not _can_fail_migration(cause):
         # A plain "because" would blame it for how the migration ended.
         return f"{what}. The migration began because {cause.text}{author(cause)}"
-    return f"{what}, because {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
+    text = f"{what}, because {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
+    if outage is not None and outage.recorded is None and _lacked_config_file(cause):
+        return f"{text}. {_NOT_STOPPED.format(node=cause.node)}"
+    return text
+
+
+def _lacked_config_file(failure: Entry) -> bool:
+    return failure.kind == "monitor-failed" and "Configuration file" in failure.text
 
 
 def find_guest_end(chain: Sequence[Entry]) -> Entry | None:

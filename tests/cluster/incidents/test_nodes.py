@@ -98,7 +98,9 @@ def test_a_node_was_shut_down_cleanly(scene: Scene) -> None:
     scene.begin()
     with scene.rebooting("db1"):
         scene.lab.stop_pacemaker("bravo")
-    scene.judge(Truth("db1", (Link("shutdown", node="bravo"),), says="bravo is being shut down"))
+    scene.judge(
+        Truth("db1", (Link("shutdown", node="bravo"),), says="Pacemaker was told to stop on bravo")
+    )
 
 
 def test_a_returning_node_restarted_a_clone(scene: Scene) -> None:

@@ -89,7 +89,7 @@ def a_node_was_shut_down_cleanly(base: Path) -> tuple[Past, Told]:
     cluster.dc = "bravo"
     at = cluster.at
     cluster.shuts_down("alpha")
-    because = ("alpha is being shut down",)
+    because = ("Pacemaker was told to stop on alpha",)
     down = ("rebooted", at, cluster.started("web1"))  # alpha's history has left with it
     return calm_again(cluster), Told("web1", at, down, because)
 
@@ -100,7 +100,7 @@ def a_node_was_shut_down_cleanly_and_its_guest_moved_live(base: Path) -> tuple[P
     cluster.dc = "bravo"
     at = cluster.at
     cluster.shuts_down("alpha")
-    return calm_again(cluster), Told("web1", at, None, ("alpha is being shut down",))
+    return calm_again(cluster), Told("web1", at, None, ("Pacemaker was told to stop on alpha",))
 
 
 @NODES.add

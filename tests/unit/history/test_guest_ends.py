@@ -75,8 +75,27 @@ def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason:
         "\n/x/web.log:1970-01-01 00:00:30.000+0000: shutting down, reason=crashed"
     )
     signal = f"15 from pid 5 ({sender})" if reason == "killed" else ""
-    ends = [GuestEnd("alpha", 7.5, reason, signal), GuestEnd("alpha", 30, "crashed")]
+    pid = "5" if "unknown" in sender else ""
+    ends = [GuestEnd("alpha", 7.5, reason, signal, pid), GuestEnd("alpha", 30, "crashed")]
     assert parse("alpha", logged.encode()) == {"web": ends}
+
+
+@pytest.mark.parametrize(
+    ("sender", "reason", "ending"),
+    [
+        (" (<unknown process>)", "shutdown", "by itself, or a program (pid 57) had ended it"),
+        ("", "shutdown", "by itself, or a program (pid 57) had ended it"),
+        (" (/usr/sbin/libvirtd)", "shutdown", "by itself"),
+        (" (<unknown process>)", "destroyed", "as `virsh destroy` does"),
+    ],
+)
+def test_a_sender_without_a_name_may_not_be_libvirt(sender, reason, ending) -> None:
+    logged = (
+        f"/x/web.log:1970-01-01T00:00:07.500Z kvm: terminating on signal 15 from pid 57{sender}\n"
+        f"/x/web.log:1970-01-01 00:00:08.000+0000: shutting down, reason={reason}\n"
+    )
+    (end,) = parse("alpha", logged.encode())["web"]
+    assert end.text.endswith(ending)
 
 
 @pytest.mark.parametrize(("ended", "began"), [(970, 970), (890, 1002)])
