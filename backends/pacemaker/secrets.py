@@ -7,7 +7,7 @@ The names are those that `crm_report` masks (`passw.*`), and others with the sam
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from lxml import etree
 
@@ -71,9 +71,10 @@ def names_a_secret(name: str) -> bool:
     return _SECRET.search(name) is not None and name not in _NO_SECRET
 
 
-def redact(cib: etree._Element) -> None:
-    """Remove the secrets from a CIB, also where other values or exit reasons repeat them."""
-    anywhere = _pattern(_found(cib))
+def redact(cib: etree._Element, others: Iterable[str] = ()) -> None:
+    """Remove the secrets from a CIB, also where other values or exit reasons repeat them, or repeat
+    `others`."""
+    anywhere = _pattern(find_secrets(cib).union(others))
     for pair in _pairs(cib):
         pair.set("value", REDACTED)
     if anywhere is None:
@@ -87,7 +88,12 @@ def redact(cib: etree._Element) -> None:
 
 def masker(cib: bytes) -> Callable[[str], str]:
     """Like `masked`, as a function that also removes the secrets of a CIB. Raises `BadAnswer`."""
-    anywhere = _pattern(_found(parse(cib, "cibadmin")))
+    return mask_with(find_secrets(parse(cib, "cibadmin")))
+
+
+def mask_with(secrets: set[str]) -> Callable[[str], str]:
+    """Like `masked`, as a function that also removes these secrets."""
+    anywhere = _pattern(secrets)
     if anywhere is None:
         return masked
     return lambda text: masked(anywhere.sub(REDACTED, text))
@@ -122,7 +128,7 @@ def _pairs(cib: etree._Element) -> Iterator[etree._Element]:
             yield pair
 
 
-def _found(cib: etree._Element) -> set[str]:
+def find_secrets(cib: etree._Element) -> set[str]:
     return {pair.get("value") or "" for pair in _pairs(cib)}
 
 

@@ -29,6 +29,8 @@ LIST = (
 _LINE = re.compile(r"(pe-(?:input|warn|error)-[0-9]+\.bz2) ([0-9]+) ([0-9]+(?:\.[0-9]+)?)")
 _MOST_BYTES = 64 << 20
 """No CIB is larger. Without a limit, a damaged file could fill the memory."""
+_MOST_GROWTH = 1000
+"""bzip2 shrinks even a very uniform CIB by far less."""
 
 
 class PeFile(Struct, frozen=True):
@@ -73,12 +75,13 @@ def parse_fetch(answer: bytes) -> dict[str, bytes]:
 def expand(compressed: bytes, what: str) -> bytes:
     """Decompress a bzip2 stream. Raises `BadAnswer` if it is cut off or damaged."""
     expander = bz2.BZ2Decompressor()
+    most_bytes = min(_MOST_BYTES, _MOST_GROWTH * len(compressed))
     try:
-        text = expander.decompress(compressed, _MOST_BYTES)
+        text = expander.decompress(compressed, most_bytes)
     except OSError as error:
         raise BadAnswer(f"{what} is damaged: {error}") from error
     if not expander.eof:
-        raise BadAnswer(f"{what} is cut off")
+        raise BadAnswer(f"{what} is {'cut off' if expander.needs_input else 'too large'}")
     return text
 
 

@@ -1,8 +1,8 @@
 """Read the files of an archive or a folder without trusting it.
 
 Nothing is written to disk, and only regular files are read. Symbolic links can be ignored, because
-their targets are in a report under their own names too. `tarfile` only parses single headers here:
-it reads extended headers of any size, and stops silently at a damaged one.
+their targets are in a report under their own names too. `tarfile` is not used for reading: it
+takes extended headers of any size, stops silently at a damaged one, and is slow.
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ import gzip
 import lzma
 import os
 import re
+import struct
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
 from io import BufferedIOBase
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -31,7 +33,11 @@ _MOST_GROWTH = 200
 """An archive may unpack to this many times its size, or to `_ALWAYS_BYTES`. Logs shrink by less."""
 _ALWAYS_BYTES = 512 << 20
 _MOST_HEADER_BYTES = 64 << 10
+_MOST_SEARCHED_BYTES = 32 << 20
 _BLOCK = tarfile.BLOCKSIZE
+_ZEROS = bytes(_BLOCK)
+"""An archive ends with such blocks."""
+_FIELDS = struct.Struct("100s24x12s12s8sc100s8s80x155s12x")
 _OPENERS: dict[bytes, Callable[[BufferedIOBase], BufferedIOBase]] = {
     b"\x1f\x8b": gzip.open,
     b"BZh": bz2.open,
@@ -51,6 +57,14 @@ class File(Struct, frozen=True):
     is_whole: bool = True
 
 
+class _Header(NamedTuple):
+    name: bytes
+    kind: bytes
+    size: int
+    at: int
+    target: bytes
+
+
 class Files:
     """`wanted`: how many bytes to read at most from the file with a name; 0 to skip it."""
 
@@ -59,6 +73,8 @@ class Files:
         self.damage: list[str] = []
         self._wanted = wanted
         self._count = 0
+        self._last = ""
+        """The name of the last file in the archive so far, safe to show."""
 
     def __iter__(self) -> Iterator[File]:
         """Raises `BadConfiguration`, and `OSError` if the path itself cannot be read."""
@@ -120,45 +136,67 @@ class Files:
                     yield File("", status.st_mtime, data, is_whole=len(data) <= LIMIT_BYTES)
             except (OSError, EOFError, MemoryError, lzma.LZMAError, zlib.error) as error:
                 how = "cut off" if isinstance(error, EOFError) else "damaged"
-                self.damage.append(f"the file is {how}, so anything after that place is missing")
+                place = f" in or after {self._last}" if self._last else ""
+                self.damage.append(f"the file is {how}{place}, so the rest is missing")
 
     def _in_tar(self, stream: BufferedIOBase, block: bytes, most_bytes: int) -> Iterator[File]:
         extended: dict[bytes, bytes] = {}
         seen: dict[str, File] = {}
-        end, last = 0, block
+        for name, kind, size, date, target in self._headers(stream, block, most_bytes):
+            if kind in (tarfile.XHDTYPE, *_LONG):
+                if size > _MOST_HEADER_BYTES:
+                    raise self.refuse(f"one of its headers has {bytes_text(size)}")
+                text = stream.read(size)
+                extended.update([(_LONG[kind], text)] if kind in _LONG else _RECORD.findall(text))
+                continue
+            path, at = _text(extended.get(b"path", name)), float(extended.get(b"mtime", date))
+            linked = seen.get(_text(extended.get(b"linkpath", target)))
+            extended, self._last = {}, repr(path[-100:])
+            if kind == tarfile.REGTYPE and self._wanted(f"/{path}"):
+                seen[path] = self._read(stream, f"/{path}", size, at)
+                yield seen[path]
+            elif kind == tarfile.LNKTYPE and linked and self._wanted(f"/{path}"):
+                yield replace(linked, name=f"/{path}")
+
+    def _headers(self, stream: BufferedIOBase, block: bytes, most_bytes: int) -> Iterator[_Header]:
+        """Leave the stream at the content of each. After a damaged one, search for the next."""
+        end, searched, last, is_searching = 0, 0, block, False
         while len(block) == _BLOCK:
-            self._count_one()
-            header = self._parse_header(block)
-            end += _BLOCK + header.size + -header.size % _BLOCK
+            header = _parse_header(block)
+            end += _BLOCK + (header.size + -header.size % _BLOCK if header else 0)
             if end > most_bytes:
                 raise self.refuse(f"it unpacks to more than {bytes_text(most_bytes)}")
-            if header.type not in (tarfile.XHDTYPE, *_LONG):
-                name = extended.get(b"path", b"").decode(errors="replace") or header.name
-                target = extended.get(b"linkpath", b"").decode(errors="replace") or header.linkname
-                at = float(extended.get(b"mtime", header.mtime))
-                extended = {}
-                if header.isreg() and self._wanted(f"/{name}"):
-                    seen[name] = self._read(stream, f"/{name}", header.size, at)
-                    yield seen[name]
-                elif header.islnk() and target in seen and self._wanted(f"/{name}"):
-                    yield replace(seen[target], name=f"/{name}")
-            elif header.size > _MOST_HEADER_BYTES:
-                raise self.refuse(f"one of its headers has {bytes_text(header.size)}")
-            elif header.type == tarfile.XHDTYPE:
-                extended.update(_RECORD.findall(stream.read(header.size)))
-            else:
-                extended[_LONG[header.type]] = stream.read(header.size).rstrip(b"\0")
-            stream.seek(end)
+            if header is not None:
+                self._count_one()
+                is_searching = False
+                yield header
+                stream.seek(end)
+            elif (searched := searched + _BLOCK) > _MOST_SEARCHED_BYTES:
+                raise OSError
+            elif block != _ZEROS and not is_searching:
+                is_searching, place = True, self._last or "its start"
+                self.damage.append(f"the archive is damaged after {place}, so files may be missing")
             last, block = block, stream.read(_BLOCK)
-        if any(last):  # An archive ends with zeros.
+        if last != _ZEROS:
             raise EOFError
 
-    def _parse_header(self, block: bytes) -> tarfile.TarInfo:
-        """Return an empty file for a block that is no header, so that the next block is tried."""
-        try:
-            header = tarfile.TarInfo.frombuf(block, "utf-8", "replace")
-        except tarfile.HeaderError:
-            if any(block):
-                self.damage.append("a part of the archive is damaged, so files may be missing")
-            return tarfile.TarInfo()
-        return header if header.size >= 0 else tarfile.TarInfo()
+
+def _parse_header(block: bytes) -> _Header | None:
+    if block[257:262] != b"ustar":
+        return None
+    name, size, date, checksum, kind, target, magic, prefix = _FIELDS.unpack(block)
+    try:
+        # GNU tar writes a size of 8 GiB or more in binary.
+        size = int.from_bytes(size[1:]) if size[0] == 0x80 else int(size.strip(b" \0"), 8)
+        at, expected = int(date.strip(b" \0"), 8), int(checksum.strip(b" \0"), 8)
+    except ValueError:
+        return None
+    if size < 0 or expected != sum(block) - sum(checksum) + sum(b" " * 8):
+        return None
+    if magic == tarfile.POSIX_MAGIC and prefix[0]:
+        name = prefix.partition(b"\0")[0] + b"/" + name
+    return _Header(name, kind, size, at, target)
+
+
+def _text(field: bytes) -> str:
+    return field.partition(b"\0")[0].decode(errors="replace")

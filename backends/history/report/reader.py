@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from backends.history.inputs.pe_files import PeFile, by_date
+from backends.history.inputs.pe_files import PeFile, by_date, expand
 from backends.history.inputs.transition import NEAR_S
 from backends.history.report import contents
 from backends.history.report.contents import Manifest, ReportContents
@@ -136,9 +136,8 @@ class _Reader:
         best = max(self.cibs, key=_rank, default=None)
         if best is None or not _has_status(best.data):
             for file in reversed(by_date(inputs)[-_CHECKED:]):
-                with suppress(BadAnswer, OSError):
-                    text = bz2.BZ2Decompressor().decompress(inputs[file], LIMIT_BYTES)
-                    cib = _clean_cib(File("", file.at, text))
+                with suppress(BadAnswer):
+                    cib = _clean_cib(File("", file.at, expand(inputs[file], file.name)))
                     what = "the report has no CIB with a status, so it ends with the last input"
                     self.damage.append(f"{what}, {file.name} of {file.node}")
                     return cib, file.at

@@ -154,3 +154,12 @@ def test_what_a_terminal_would_obey_is_not_in_the_report() -> None:
 def test_a_command_can_be_copied_from_the_rendered_report(command: str) -> None:
     rendered = MarkdownIt("gfm-like").renderInline(code(command))
     assert html.unescape(rendered) == f"<code>{command}</code>"
+
+
+def test_the_demo_says_why_it_has_no_archive_and_leaves_no_file(
+    vmferry: Callable[..., Ended], tmp_path: Path
+) -> None:
+    file = tmp_path / "incident.tar.gz"
+    ended = vmferry("report", "--archive", str(file), on=SimulatedBackend(3, 6, 1, 100, "calm"))
+    assert ended.code == 4 and "the demo has no Pacemaker" in ended.err
+    assert not file.exists()

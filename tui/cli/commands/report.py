@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import chain
 from pathlib import Path
-from typing import TextIO
+from typing import BinaryIO
 
 import click
 
@@ -18,21 +17,25 @@ from backends.doctor.examine import examine
 from backends.history.gaps import missing_records
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
+from backends.history.remote import NodeHistory
+from backends.history.report.writer import ArchiveWriter
 from backends.history.timeline.builder import worst_first
 from backends.history.why.attribution import ExplainedTimeline, explain_timeline
 from backends.history.why.explain import explain_in
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.errors import BadConfiguration, VmferryError
+from backends.model.errors import BadConfiguration, Refused, VmferryError
 from backends.model.explanation import Explanation
 from backends.model.findings import Report
+from backends.model.report import current_time
+from backends.model.text import with_label
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.secrets import masker
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
 from tui.cli.options import Command
-from tui.cli.output import say
+from tui.cli.output import Tone, say
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 from tui.session.facts import collect_facts
@@ -45,27 +48,38 @@ MOST_EXPLANATIONS = 5
     cls=Command,
     examples={
         "vmferry report incident.md --since -3h": "The last three hours, for a ticket",
+        "vmferry report --archive incident.tar.gz": "For somebody who has no login",
     },
 )
 @click.argument("file", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--since", "since", metavar="TIME", default=DEFAULT, show_default=True,
               help="Include events since TIME, such as 02:13 or -3h.")  # fmt: skip
+@click.option("--archive", is_flag=True, help="Write a tar archive that vmferry can open.")
 @takes_hosts
-def report(session: Session, file: Path, since: str) -> int:
+def report(session: Session, file: Path, since: str, archive: bool) -> int:
     """Write a report to FILE, in Markdown. With `-` it goes to standard output.
 
     It lists what is wrong now, nodes and VMs, what happened and why, the findings of the doctor,
     and the commands that vmferry sent. Passwords are left out of it. Nothing is changed on the
     cluster, and an existing FILE is not overwritten.
+
+    With --archive, FILE also gets the CIB, the scheduler's inputs, the fencing history and the log
+    lines that `why` needs. It can then be named in place of a HOST.
     """
-    began = parse_time(since, time.time())
-    if str(file) == "-":
-        click.echo(run(_gather(session.connect(session.prepare()), began)), nl=False)
+    target = session.prepare(live_for="report --archive" if archive else None)
+    began = parse_time(since, current_time())
+    if str(file) == "-" and not archive:
+        click.echo(run(_markdown(session.connect(target), began)), nl=False)
         return 0
+    if str(file) == "-":
+        raise click.UsageError("--archive needs the name of a file")
     with _created(file) as out:
-        text = run(_gather(session.connect(session.prepare()), began))
+        if archive:
+            data = run(_pack(session.connect(target), began, file.suffix))
+        else:
+            data = run(_markdown(session.connect(target), began)).encode()
         try:
-            out.write(text)
+            out.write(data)
             out.flush()
         except OSError as error:
             raise BadConfiguration(f"{file} cannot be written: {error.strerror}") from error
@@ -74,10 +88,10 @@ def report(session: Session, file: Path, since: str) -> int:
 
 
 @contextmanager
-def _created(file: Path) -> Iterator[TextIO]:
+def _created(file: Path) -> Iterator[BinaryIO]:
     """Create the file before the cluster is queried, and delete it if there is no report."""
     try:
-        out = open(file, "x", encoding="utf-8", opener=_private)  # noqa: SIM115
+        out = open(file, "xb", opener=_private)  # noqa: SIM115
     except FileExistsError as error:
         raise BadConfiguration(f"{file} exists", fix="name a new file") from error
     except OSError as error:
@@ -95,23 +109,40 @@ def _private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-async def _gather(backend: Backend, began: float) -> str:
+async def _markdown(backend: Backend, began: float) -> str:
     async with backend:
-        cluster, known = await collect_facts(backend, await backend.settled())
-        entries, explanations, missing = await _past(backend, began)
-        material = Material(
-            cluster=cluster,
-            since=began,
-            entries=entries,
-            explanations=explanations,
-            doctor=await _examined(backend),
-            sent=_sent(Journal.default(), cluster, began),
-            missing=missing,
-            health=judge_health(cluster, known),
-            errors=known.errors,
-            other_cib=backend.other_cib,
-        )
-        return masker(await backend.configuration())(in_markdown(material))
+        return await _gather(backend, began)
+
+
+async def _pack(backend: Backend, began: float, suffix: str) -> bytes:
+    async with backend:
+        record = backend.record if isinstance(backend, HasHistory) else None
+        if not isinstance(record, NodeHistory):
+            what = "the demo has no Pacemaker whose records could be put into an archive"
+            raise Refused(what, fix="leave out --archive to get the Markdown")
+        writer = ArchiveWriter(record)
+        data = await writer.pack(await _gather(backend, began), began, suffix)
+    for each in writer.missing:
+        say(with_label("warning", each), Tone.WARNING, err=True)
+    return data
+
+
+async def _gather(backend: Backend, began: float) -> str:
+    cluster, known = await collect_facts(backend, await backend.settled())
+    entries, explanations, missing = await _past(backend, began)
+    material = Material(
+        cluster=cluster,
+        since=began,
+        entries=entries,
+        explanations=explanations,
+        doctor=await _examined(backend),
+        sent=_sent(Journal.default(), cluster, began),
+        missing=missing,
+        health=judge_health(cluster, known),
+        errors=known.errors,
+        other_cib=backend.other_cib,
+    )
+    return masker(await backend.configuration())(in_markdown(material))
 
 
 async def _past(

@@ -1,0 +1,39 @@
+"""Small reports in the layouts of the collectors."""
+
+from __future__ import annotations
+
+import bz2
+import io
+import tarfile
+from collections.abc import Iterable
+from pathlib import Path
+
+THEN = 1_790_000_000
+
+
+def cib(updates=1, *, date=None, epoch=5, quorum=1, status=True, inside="") -> bytes:
+    executed = f' execution-date="{date}"' if date else ""
+    states = '<node_state id="1" uname="alpha"/>' if status else ""
+    return (
+        f'<cib admin_epoch="0" epoch="{epoch}" num_updates="{updates}" have-quorum="{quorum}"'
+        f"{executed}>\n<configuration>{inside}</configuration>\n<status>{states}</status>\n</cib>"
+    ).encode()
+
+
+def pe_input(date, updates=1) -> bytes:
+    return bz2.compress(cib(updates, date=date))
+
+
+def member(name, data=b"", at=THEN + 100, **attributes):
+    header = tarfile.TarInfo(name)
+    header.size, header.mtime = len(data), at
+    for key, value in attributes.items():
+        setattr(header, key, value)
+    return header, data
+
+
+def pack(file: Path, members: Iterable, compression="gz", form=tarfile.PAX_FORMAT) -> Path:
+    with tarfile.open(file, f"w:{compression}", format=form) as archive:
+        for header, data in members:
+            archive.addfile(header, io.BytesIO(data))
+    return file
