@@ -42,8 +42,9 @@ _OF_NODE = re.compile(r"/(\w[\w.-]*)/(?:cib\.xml(?:\.live)?|vmferry-[\w-]+\.txt)
 _CIB = ("/cib.xml", "/cib.xml.live")
 _OWN = (f"/{contents.MANIFEST}", f"/{contents.FENCING_HISTORY}")
 _LOG = re.compile(
-    r"/(var/log/libvirt/(?:qemu/)?[^/]+\.log(?:\.\d+)?|journal\w*\.log|(?:pacemaker|corosync)\.log"
-    r"|[\w.-]+\.extract\.txt|(?:ha|cluster)-log\.txt|messages|vmferry-[\w-]+\.txt)\Z"
+    r"/(var/log/(?:libvirt|libvirt/qemu|pacemaker|corosync|cluster)/[^/]+\.log(?:[.-]\d+)?"
+    r"|(?:var/log/)?(?:messages|syslog|pacemaker\.log)|corosync\.log|journal\w*\.log"
+    r"|[\w.-]+\.extract\.txt|(?:ha|cluster)-log\.txt|vmferry-[\w-]+\.txt)\Z"
 )
 _NUMBER = re.compile(rb'\s(admin_epoch|epoch|num_updates|execution-date)="(\d{1,11})"')
 _LAST_CHANGE = re.compile(rb'last-rc-change="(\d{1,11})"')

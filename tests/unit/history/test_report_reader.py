@@ -76,10 +76,14 @@ def test_the_logs_of_a_sos_report_belong_to_its_node(tmp_path, form):
     top = "sosreport-" + "x" * 120
     members = [
         member(f"{top}/var/log/libvirt/qemu/web 1.log", b"qemu\n"),
+        member(f"{top}/var/log/pacemaker/pacemaker.log", b"line\n"),
         member(f"{top}/sos_commands/pacemaker/crm_report/alpha/cib.xml.live", cib()),
     ]
     report = read_report(pack(tmp_path / "sos", members, "xz", form))
-    assert report.logs == {"alpha": {"var/log/libvirt/qemu/web 1.log": b"qemu\n"}}
+    assert report.logs["alpha"] == {
+        "var/log/libvirt/qemu/web 1.log": b"qemu\n",
+        "var/log/pacemaker/pacemaker.log": b"line\n",
+    }
 
 
 def test_a_hard_link_has_the_content_of_its_target_once(tmp_path):
