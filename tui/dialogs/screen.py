@@ -14,6 +14,12 @@ from textual.widget import Widget
 T = TypeVar("T")
 
 
+def is_in_sight(screen: Screen[Any]) -> bool:
+    """Return whether at most a dialog covers the screen. Textual's `is_current` is also true for
+    the screen right below an opaque one, such as the past."""
+    return screen.is_active or (screen.is_current and screen.app.screen.is_modal)
+
+
 class StackedScreen(Screen[T]):
     """Textual gives keys and actions to the top screen, even before it has its widgets. A screen
     that was closed or covered still gets the messages that were on their way."""

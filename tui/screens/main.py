@@ -33,7 +33,7 @@ from tui.actions.power import SHUT_DOWN_CLUSTER
 from tui.actions.reboot import ROLLING_REBOOT
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
-from tui.dialogs.screen import StackedScreen
+from tui.dialogs.screen import StackedScreen, is_in_sight
 from tui.screens.controller import Controller
 from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.stray_name import StrayName
@@ -288,7 +288,7 @@ class MainScreen(StackedScreen[None]):
         self.call_after_refresh(self._draw_details)  # the cursor moves first
 
     def _draw_details(self) -> None:
-        if self.details_open and self.is_current:
+        if self.details_open and is_in_sight(self):
             chosen = self.selection
             vm = self.cluster.vm(chosen.vm or "")
             self.query_one(Details).show(

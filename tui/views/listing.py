@@ -6,6 +6,7 @@ from textual.geometry import Offset
 
 from backends.model.cluster import VM, Cluster
 from backends.model.replace import replace
+from tui.dialogs.screen import is_in_sight
 from tui.views.base import Tab, View
 from widgets.base.selection import Selection
 from widgets.listing.rows import QuickFilter
@@ -21,7 +22,8 @@ class VMsView(View[Listing]):
 
     def draw(self, cluster: Cluster) -> None:
         assessment = self.services.health_monitor.assessment
-        traffic = self.services.guests.traffic(cluster.vms) if self.widget.shows_rates else {}
+        is_visible = self.widget.shows_rates and is_in_sight(self.screen)
+        traffic = self.services.guests.traffic(cluster.vms) if is_visible else {}
         self.widget.show(cluster, assessment, self.services.board.marked, traffic)
 
     def highlighted(self) -> Selection:

@@ -1,14 +1,16 @@
 """When the nodes are asked for the disk and network rates of their guests."""
 
 import asyncio
+import time
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.findings import Facts
 from backends.model.replace import replace
 from support.app_operator import at_the_app
+from tui.session.guests import OUTDATED_S
 
 
-def record_questions(backend, monkeypatch, *, hanging, silent):
+def record_questions(backend, monkeypatch, *, hanging=None, silent=None):
     """Return a list that gets the node of each question about rates."""
     asked, collect = [], backend.collect
 
@@ -39,3 +41,19 @@ async def test_only_visible_rates_are_read_and_a_silent_node_holds_up_no_other(
         await operator.until_sees("/s")
         assert sorted(asked) == ["alpha", "bravo", "charlie", "charlie"]
         assert backend.cluster.vm(listing.shown[0]).node == "charlie"
+
+
+async def test_no_rate_is_read_while_the_past_covers_the_list(journal, monkeypatch):
+    backend = SimulatedBackend(4, 24, 1, 0, "night")
+    asked = record_questions(backend, monkeypatch)
+    async with at_the_app(backend, journal, size=(160, 24)) as operator:
+        await operator.press("2")
+        await operator.until_sees("/s")
+        await operator.press("left_square_bracket")
+        await operator.until_sees("THE PAST")
+        await operator.press("2")
+        asked.clear()
+        end = time.monotonic() + OUTDATED_S
+        await operator.until(lambda: time.monotonic() > end, "later")
+        assert not asked
+        assert "/s" not in "".join(operator.lines())
