@@ -25,6 +25,7 @@ from bench import (
     growth,
     live,
     opening,
+    report,
     scheduler,
 )
 from bench.result_row import Row, printed, write
@@ -35,6 +36,7 @@ PARTS = (
     "flood",
     "growth",
     "opening",
+    "report",
     "doctor",
     "scheduler",
     "audit",
@@ -93,6 +95,8 @@ def rows(
         yield from growth.rows()
     if "opening" in parts:
         yield from opening.rows()
+    if "report" in parts:
+        yield from report.rows()
     if "doctor" in parts:
         yield from doctor.rows([_size(each) for each in examined] or doctor.SIZES)
     if "scheduler" in parts:

@@ -18,7 +18,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from io import BufferedIOBase
 from pathlib import Path
-from typing import NamedTuple
+from typing import BinaryIO, NamedTuple
 
 from msgspec import Struct
 
@@ -38,7 +38,7 @@ _BLOCK = tarfile.BLOCKSIZE
 _ZEROS = bytes(_BLOCK)
 """An archive ends with such blocks."""
 _FIELDS = struct.Struct("100s24x12s12s8sc100s8s80x155s12x")
-_OPENERS: dict[bytes, Callable[[BufferedIOBase], BufferedIOBase]] = {
+_OPENERS: dict[bytes, Callable[[BinaryIO], BufferedIOBase]] = {
     b"\x1f\x8b": gzip.open,
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,

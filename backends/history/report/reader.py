@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import bz2
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
 from itertools import groupby
@@ -199,7 +199,7 @@ def _has_status(cib: bytes) -> bool:
     return b"<node_state" in cib
 
 
-def _rank(cib: File) -> tuple[bool, bool, Sequence[int], float]:
+def _rank(cib: File) -> tuple[bool, bool, list[int], float]:
     """A node that was stopped or cut off has an outdated CIB, however new its file is."""
     has_quorum = _has_status(cib.data) and re.search(rb'have-quorum="(1|true)"', cib.data[:4096])
     return _has_status(cib.data), bool(has_quorum), _version(_numbers(cib.data)), cib.at
@@ -209,7 +209,7 @@ def _numbers(cib: bytes) -> dict[bytes, int]:
     return {name: int(value) for name, value in _NUMBER.findall(cib, 0, 4096)}
 
 
-def _version(numbers: Mapping[bytes, int]) -> Sequence[int]:
+def _version(numbers: Mapping[bytes, int]) -> list[int]:
     return [numbers.get(name, 0) for name in _VERSION]
 
 

@@ -14,6 +14,7 @@ from markdown_it import MarkdownIt
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
+from backends.history.report.reader import read_report
 from backends.journal.intents import MoveIntent
 from backends.journal.store import Journal
 from backends.model.errors import Unreachable
@@ -21,6 +22,7 @@ from support.cli.fixtures import Ended
 from support.cli.still_backend import failing
 from tui.cli.commands import evacuate as _loaded_as_root  # noqa: F401
 from tui.cli.formats.markdown import code, plain
+from unit.history.test_report_writer import Live, Nodes
 from unit.journal.test_store import as_somebody_else
 
 
@@ -163,3 +165,15 @@ def test_the_demo_says_why_it_has_no_archive_and_leaves_no_file(
     ended = vmferry("report", "--archive", str(file), on=SimulatedBackend(3, 6, 1, 100, "calm"))
     assert ended.code == 4 and "the demo has no Pacemaker" in ended.err
     assert not file.exists()
+
+
+def test_an_archive_is_private_can_be_opened_and_is_not_overwritten(
+    vmferry: Callable[..., Ended], tmp_path: Path
+) -> None:
+    backend, file = SimulatedBackend(3, 6, 1, 100, "calm"), tmp_path / "incident.tar.gz"
+    backend.record = Live(Nodes(down={"charlie"}))
+    ended = vmferry("report", "--archive", str(file), on=backend)
+    assert ended.code == 0 and "the records of charlie were not collected" in ended.err
+    assert stat.S_IMODE(file.stat().st_mode) == 0o600
+    assert vmferry("report", "--archive", str(file), on=backend).code == 2
+    assert read_report(file).inputs
