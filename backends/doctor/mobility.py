@@ -27,7 +27,7 @@ SECOND_LOOKS_S = 5.0
 """Time limit for the second questions, about VMs that a standby would not migrate live."""
 _AT_ONCE = 20
 _NOT_CHECKED = Mobility(
-    MobilityKind.UNKNOWN, "Pacemaker would migrate it live, but a report cannot show if that works"
+    MobilityKind.UNKNOWN, "Pacemaker would try, but a report cannot show whether that works"
 )
 
 
@@ -41,6 +41,8 @@ class Standbys(Struct, frozen=True):
 async def predict_standbys(backend: Backend) -> Standbys:
     """Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
+    if cluster.limitation:
+        return Standbys(cluster.version, {})
     hosts = {vm.node for vm in cluster.vms}
     nodes = [node.name for node in cluster.nodes if node.can_host and node.name in hosts]
     standbys = ([node_commands.standby(node, on=True)] for node in nodes)

@@ -95,6 +95,8 @@ class PastBackend(Backend):
         return self.moment.at
 
     def _unreachable(self) -> Sequence[tuple[str, str]]:
+        if Viewing.report:
+            return ()  # No node has stopped answering. The events say whose records are missing.
         return sorted(self.record.unreachable.items())
 
     @property

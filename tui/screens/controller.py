@@ -128,6 +128,8 @@ class Controller:
         is_past = self.runner.backend.cluster.history_position is not None
         if is_past and MENU_SPECS[name].changes:
             self.runner.warn("You are viewing the past. Press Esc to return to the present first.")
+        elif (limitation := self.runner.backend.cluster.limitation) and MENU_SPECS[name].changes:
+            self.runner.warn(limitation)
         else:
             self.actions[name].begin(chosen)
 

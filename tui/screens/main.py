@@ -446,6 +446,8 @@ class MainScreen(StackedScreen[None]):
         found = self.controller.health_monitor.step(step)
         if found is None:
             said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
+            if self.cluster.report and not self.controller.is_checking:
+                said = "No problem was found, but a report does not show them all."
             marked = self.controller.session_events.marked_restarts
             self._answer(styled(_ONLY_MARKS.format(own_key("A")) if marked else said))
             self._draw()  # what was read last is no longer marked

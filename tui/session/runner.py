@@ -135,7 +135,7 @@ class ActionRunner:
     @property
     def why_read_only(self) -> str:
         if Viewing.report:
-            return "this is a report"
+            return "nothing can be changed, because this is a report"
         other = self.backend.other_cib
         return other.text if other else "vmferry was started with --read-only"
 

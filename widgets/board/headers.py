@@ -318,6 +318,8 @@ def _memory(node: Node, width: int) -> _Spans:
 
 
 def _counted(column: Column, filtered: bool) -> Span:
+    if not column.is_total_known:
+        return f"{UNKNOWN} VMs", Tone.MUTED
     noun = "VM" if column.total == 1 else "VMs"
     if filtered:
         shown = sum(not card.arriving for card in column.cards)

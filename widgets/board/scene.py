@@ -282,6 +282,7 @@ class Column(Struct, frozen=True):
     """Its state in words, if it has left the cluster with a shutdown."""
     unmanaged: tuple[UnmanagedDomain, ...] = ()
     """The domains without a resource that the filter matches. They are drawn below the cards."""
+    is_total_known: bool = True
 
     @property
     def domains(self) -> dict[int, str]:
@@ -378,6 +379,7 @@ def make_scene(
                 node.name in board_cards.assessment.rebooting,
                 resting,
                 _filter_domains(node, terms),
+                is_total_known=not cluster.limitation,
             )
         )
     if nowhere := board_cards.totals[None]:

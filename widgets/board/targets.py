@@ -159,7 +159,7 @@ def why_unmovable(cluster: Cluster, vm: VM) -> str | None:
     if vm.state is VMState.MIGRATING or cluster.migration(vm.id) is not None:
         return f"{vm.id} is already migrating"
     if vm.node is None:
-        return f"{vm.id} is not running"
+        return cluster.limitation or f"{vm.id} is not running"
     return None
 
 

@@ -39,7 +39,8 @@ def node_lines(
     left = None if used is None or total is None else total - used
     yield field("memory", f"{bytes_text(used)} of {bytes_text(total)}")
     yield field("", f"{bytes_text(left)} left")
-    yield field("VMs", sum(vm.node == node.name for vm in cluster.vms))
+    if not cluster.limitation:
+        yield field("VMs", sum(vm.node == node.name for vm in cluster.vms))
     for domain in node.unmanaged_domains:
         yield field("no resource", f"{domain.name}, {bytes_text(domain.memory_bytes)}")
     yield from _if_lost(cluster, node)

@@ -43,7 +43,7 @@ class Entry(Struct, frozen=True):
     problems: tuple[Problem, ...] = ()
     mobility: Mobility = UNKNOWN
     migration: Migration | None = None
-    count: int = 0
+    count: int | None = 0
     resting: str | None = None
     """The state of a node that has left the cluster with a shutdown."""
     stale: bool = False
@@ -305,7 +305,8 @@ NODE_COLUMNS = (
     replace(_STATE, width=13),
     Column("", lambda e: ("DC" if e.node and e.node.is_dc else "", Tone.ACCENT),
            lambda e: (float(not (e.node and e.node.is_dc)),), 2, weight=3),
-    Column("VMs", lambda e: (str(e.count), Tone.TEXT), lambda e: _number(e.count),
+    Column("VMs", lambda e: ("–" if e.count is None else str(e.count), Tone.TEXT),
+           lambda e: _number(e.count),
            4, right=True, weight=7),
     replace(_LOAD, weight=6),
     Column("cores", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),

@@ -63,7 +63,7 @@ def entries(
             yield Entry(
                 node=node,
                 problems=problems,
-                count=counts[node.name],
+                count=None if cluster.limitation else counts[node.name],
                 stale=stale,
                 resting=assessment.health.describe_resting(node.name),
             )

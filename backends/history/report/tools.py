@@ -36,8 +36,11 @@ def find_limitation(cib: bytes, empty_cib: bytes) -> str | None:
     """
     theirs, ours = _feature_set(cib), _feature_set(empty_cib)
     if theirs > ours:
-        versions = " < ".join(".".join(map(str, each)) or "?" for each in (ours, theirs))
-        return f"Pacemaker on this machine is too old for the report (feature set {versions})"
+        own, needed = (".".join(map(str, each)) for each in (ours, theirs))
+        return (
+            "Pacemaker on this machine is too old to tell the state of the VMs "
+            f"(it has feature set {own}, and the report needs {needed})"
+        )
     if b"<node_state" not in cib:
         return "the CIB has no status, so the state of nodes and VMs is not known"
     return None

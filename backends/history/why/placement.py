@@ -15,6 +15,8 @@ async def explain_placement(backend: Backend, cluster: Cluster, vm: VM) -> Place
     """The reasons that the cluster state has, with the scheduler's scores. For a VM that runs
     nowhere, also what keeps the scheduler from starting it. Raises nothing: what the scheduler does
     not answer is listed as not known."""
+    if cluster.limitation:
+        return placement.of_vm(cluster, vm, None)
     try:
         scores = await backend.scores(vm.id)
         planned = await backend.simulate(()) if vm.node is None else ()

@@ -129,7 +129,8 @@ def _nodes(cluster: Cluster) -> Iterator[str]:
     yield "|---|---|---|"
     for node in cluster.nodes:
         there = [vm.id for vm in cluster.vms if vm.node == node.name]
-        yield f"| {plain(node.name)} | {node.state.value} | {len(there)} |"
+        count = "?" if cluster.limitation else len(there)
+        yield f"| {plain(node.name)} | {node.state.value} | {count} |"
 
 
 def _vms(vms: Iterable[VM]) -> Iterator[str]:
