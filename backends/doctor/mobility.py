@@ -66,6 +66,8 @@ async def assess_mobility(
     standby would wait for it. Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
+    if cluster.limitation:
+        return {vm.id: UNKNOWN for vm in cluster.vms}
     if standbys is None or standbys.version != cluster.version:
         standbys = await predict_standbys(backend)
     found = {vm.id: from_configuration(vm) for vm in cluster.vms}

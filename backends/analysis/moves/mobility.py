@@ -12,7 +12,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from backends.analysis.stops import INTERRUPTING, stops_guest, why_migration_fails
-from backends.model.cluster import VM, Cluster, VMState
+from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 
 
@@ -60,8 +60,6 @@ _OF_VERDICT = {
 def from_configuration(vm: VM) -> Mobility:
     """The mobility before the scheduler was asked. Without `allow-migrate`, every move is a stop
     and a start."""
-    if vm.node is None and vm.state is VMState.UNKNOWN:
-        return UNKNOWN
     if vm.node is None:
         return Mobility(MobilityKind.STAYS, f"it is not running ({vm.state.value})")
     if vm.live_migration.possible is False:
