@@ -120,7 +120,8 @@ def test_protected_a_failure_leaves_the_guest_where_it_is(vmferry: Vmferry) -> N
     assert written_as_planned(backend)[:2] == told[:2] and "on-fail" in told[0]
     assert backend.world.guest("web1").boots == 1
     assert place(backend, "web1") == "alpha"
-    assert "alpha" in ended.err.splitlines()[-2] and not end_of(backend).failures
+    assert ended.err.splitlines()[-1].endswith("web1 is still running on alpha.")
+    assert not end_of(backend).failures
 
 
 def test_without_a_terminal_nothing_is_moved_unless_yes(vmferry: Vmferry) -> None:

@@ -173,7 +173,7 @@ async def test_different_things_seen_are_all_told() -> None:
         assert reader.line("web2: it is fence")
 
 
-async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_the_worst() -> None:
+async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_its_own() -> None:
     async with reading(Examination(REPORT, NOON)) as reader:
         reader.view.vm = "web2"
         await reader.pilot.pause()
@@ -183,7 +183,7 @@ async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_the_worst(
         assert "web2  cannot migrate live" in reader.lines()[0]
         assert sum("on-fail" in row for row in reader.rows()) == 1
         assert any("clock" in row for row in reader.rows())
-        assert reader.line("alpha: nothing on port 16509"), "its words are in sight"
+        assert reader.line("web2: not set"), "its words are in sight"
         await reader.press("v")
         assert reader.line("▸ 2 VMs")
 
