@@ -13,7 +13,7 @@ from backends.history.inputs import fencings, guest_ends, pe_files
 from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.pe_files import PeFile
 from backends.history.remote import HistorySource, NodeHistory
-from backends.history.report.contents import GUEST_ENDS, PRINTED_LOG, ReportContents
+from backends.history.report.contents import GUEST_ENDS, ReportContents
 from backends.history.report.logs import QEMU_LOG, ReportLogs, grep_qemu_logs
 from backends.model.errors import Unreachable, VmferryError
 from backends.model.logs import LogRequest
@@ -58,7 +58,7 @@ class ReportHistory(NodeHistory):
         self.contents = contents
         super().__init__(self.tools, agents)
         self._folders = {*contents.logs, *(file.node for file in contents.inputs)}
-        self._logs = ReportLogs(contents.logs, contents.inputs, contents.ended_at)
+        self._logs = ReportLogs(contents)
         self._inputs = {self._logs.date(file): data for file, data in contents.inputs.items()}
         self._nodes = self._list_nodes()
 
@@ -94,11 +94,8 @@ class ReportHistory(NodeHistory):
         return recorded or await run_in_thread(lambda: self._logs.fencings)
 
     async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
-        logs = self.contents.logs.get(node)
-        if not logs:
+        if not self.contents.logs.get(node):
             raise Unreachable("the report does not have them", where=node)
-        if PRINTED_LOG in logs:
-            return logs[PRINTED_LOG].decode(errors="replace").split("\n")
         return await run_in_thread(self._logs.read, node, request)
 
     async def domains(self, vms: Sequence[VMResource]) -> dict[str, str]:

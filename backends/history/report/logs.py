@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import cached_property
 
 from backends.history.inputs import fencings
 from backends.history.inputs.pe_files import PeFile
+from backends.history.report.contents import PRINTED_LOG, ReportContents
 from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser, split_time
 from backends.model.logs import LogRequest
@@ -29,7 +30,8 @@ _ORIGINS = {
 }
 """By the name of a file, up to its first dot. Others are syslog, or copies of Pacemaker's log."""
 _OF_SYSLOG = re.compile(r"\S+ \S+: ")
-_SAVED = re.compile(r"saving inputs in \S*/(pe-[\w.-]+)")
+_SAVED = re.compile("saving inputs in ")
+_ANY = re.compile(".")
 _ZONE_STEP_S = 900
 _MOST_OFFSET_S = 14 * 3600
 _SAVING_S = 5.0
@@ -40,34 +42,38 @@ _YEAR_S = 365 * 86400
 _AFTER_END_S = 2 * 86400
 """Logs go on while the report is collected, and their zone may be ahead of UTC."""
 
+Zones = Sequence[tuple[float, float]]
+"""Sorted local times, each with its offset from UTC."""
+
 
 class ReportLogs:
-    """`logs`: as in `ReportContents`."""
+    """The logs of all nodes. Each file has its own zones, since journalctl uses its caller's."""
 
-    def __init__(
-        self, logs: Mapping[str, Mapping[str, bytes]], files: Iterable[PeFile], ended_at: float
-    ) -> None:
-        self._logs = logs
-        self._near = ended_at + _AFTER_END_S - _YEAR_S / 2
-        self._zones: dict[str, list[tuple[float, float]]] = {}
-        """By node: local times, each with its offset from UTC."""
+    def __init__(self, contents: ReportContents) -> None:
+        self._logs = contents.logs
+        self._near = contents.ended_at + _AFTER_END_S - _YEAR_S / 2
+        self._zones: dict[tuple[str, str], Zones] = {}
         self._saved_at: dict[PeFile, float] = {}
-        by_name = {(file.node, file.name): file for file in files}
-        for node in logs:
-            for _, at, has_zone, text in self._search(node, _SAVED):
-                saved = _SAVED.search(text)
-                file = by_name.get((node, saved[1] if saved else ""))
-                # An unchanged input is logged again later, under the same name.
-                if file is not None and file not in self._saved_at:
-                    self._note_saving(file, at, has_zone=has_zone)
+        for node in self._logs:
+            files = {file.name: file for file in contents.inputs if file.node == node}
+            for path in self._paths(node):
+                self._zones[node, path] = sorted(self._read_savings(node, path, dict(files)))
 
-    def _note_saving(self, file: PeFile, at: float, *, has_zone: bool) -> None:
-        offset_s = 0 if has_zone else round((at - file.at) / _ZONE_STEP_S) * _ZONE_STEP_S
-        if abs(offset_s) > _MOST_OFFSET_S or abs(at - offset_s - file.at) > _SAVING_S:
-            return  # The numbers have started again, so this was another input.
-        self._saved_at[file] = at - offset_s
-        if not has_zone:
-            self._zones.setdefault(file.node, []).append((at, offset_s))
+    def _read_savings(
+        self, node: str, path: str, files: dict[str, PeFile]
+    ) -> Iterator[tuple[float, float]]:
+        """Note when each input was saved, and yield the zone at that time."""
+        for at, has_zone, text in self._search(node, path, _SAVED):
+            file = files.get(text.rstrip().rpartition("/")[2])
+            if file is None:
+                continue
+            offset_s = 0 if has_zone else round((at - file.at) / _ZONE_STEP_S) * _ZONE_STEP_S
+            if abs(offset_s) > _MOST_OFFSET_S or abs(at - offset_s - file.at) > _SAVING_S:
+                continue  # The numbers have started again, so this was another input.
+            del files[file.name]  # An unchanged input is logged again, under the same name.
+            self._saved_at.setdefault(file, at - offset_s)
+            if not has_zone:
+                yield at, offset_s
 
     def date(self, file: PeFile) -> PeFile:
         """Return the input with the fraction of a second that its date has lost, if logged."""
@@ -75,48 +81,58 @@ class ReportLogs:
         return replace(file, at=at) if file.at % 1 < _TIED_S and at % 1 else file
 
     def read(self, node: str, request: LogRequest) -> list[str]:
-        """Return at least the lines that `logs.script` would print. A node that has no inputs is
+        """Return at least the lines that `logs.script` would print. A log that names no input is
         taken to be in the zone of the others."""
-        zones = self._zones.get(node) or [zone for each in self._zones.values() for zone in each]
-        wanted = re.compile(request.patterns[0] if request.patterns else "", re.IGNORECASE)
-        until = request.until or float("inf")
-        lines = self._date(node, wanted, zones)
-        return [line for _, at, line in lines if request.since <= at <= until]
+        others = sorted(zone for zones in self._zones.values() for zone in zones)
+        pattern = re.compile(next(iter(request.patterns), "."), re.IGNORECASE)
+        lines: list[str] = []
+        for path in self._paths(node):
+            domain = QEMU_LOG.search(path)
+            if domain is None or domain[1] in request.domains:
+                zones, wanted = self._zones[node, path] or others, _ANY if domain else pattern
+                lines += self._print(node, path, wanted, zones, request)
+        return lines
 
     @cached_property
     def fencings(self) -> tuple[Entry, ...]:
         """No zone is guessed here, since a wrong one would invent a second fencing."""
-        found, duplicates = [], Duplicates()
-        for node in self._logs:
-            parser, zones = LineParser(node, {}, near=self._near), self._zones.get(node, ())
-            for path, _, raw in self._date(node, re.compile(fencings.LOGGED), zones):
-                line = parser.parse(raw)
-                if line is not None and duplicates.is_new(f"{node} {path}", line):
+        found, duplicates, wanted = [], Duplicates(), re.compile(fencings.LOGGED)
+        for (node, path), zones in self._zones.items():
+            parser = LineParser(node, {}, near=self._near)
+            for raw in self._print(node, path, wanted, zones, LogRequest(0)):
+                place, line = f"{node} {path} {raw.partition(':')[0]}", parser.parse(raw)
+                if line is not None and duplicates.is_new(place, line):
                     found.append(line)
         return fencings.parse_logged(found)
 
-    def _date(
-        self, node: str, wanted: re.Pattern[str], zones: Sequence[tuple[float, float]]
-    ) -> Iterator[tuple[str, float, str]]:
-        """Yield file, time and line, in the form of `logs.script` and in UTC."""
-        zones = sorted(zones)
-        for path, at, has_zone, text in self._search(node, wanted):
-            if not has_zone and not zones:
-                continue
-            utc = at if has_zone else at - _find_offset(zones, at)
-            if abs(utc - self._near) < 50 * _YEAR_S:
-                stamp = datetime.fromtimestamp(utc, UTC).isoformat()
-                yield path, utc, f"{_label(path, text)}{stamp} {text}"
+    def _paths(self, node: str) -> list[str]:
+        """Pacemaker's own log comes first, since it has fractions of a second."""
+        return sorted(self._logs[node], key=lambda path: _origin(path) != "pacemaker")
 
-    def _search(self, node: str, wanted: re.Pattern[str]) -> Iterator[tuple[str, float, bool, str]]:
-        """Yield the file of each matching line, and what `split_time` says. Pacemaker's own log
-        comes first, since it has fractions of a second."""
-        logs = self._logs.get(node, {})
-        for path in sorted(logs, key=lambda each: "pacemaker.log" not in each or "journal" in each):
-            prefix = "qemu:" if QEMU_LOG.search(path) else ""
-            for line in logs[path].decode(errors="replace").split("\n"):
-                if wanted.search(prefix + line) and (parts := split_time(line, self._near)):
-                    yield path, *parts
+    def _print(
+        self, node: str, path: str, wanted: re.Pattern[str], zones: Zones, request: LogRequest
+    ) -> Iterator[str]:
+        """Yield the lines of the requested time, in the form of `logs.script` and in UTC."""
+        if path == PRINTED_LOG:
+            yield from self._logs[node][path].decode(errors="replace").split("\n")
+            return
+        for at, has_zone, text in self._search(node, path, wanted):
+            if has_zone or zones:
+                utc = at if has_zone else at - _find_offset(zones, at)
+                if request.since <= utc <= (request.until or self._near + _YEAR_S):
+                    stamp = datetime.fromtimestamp(utc, UTC).isoformat()
+                    yield f"{_label(path, text)}{stamp} {text}"
+
+    def _search(
+        self, node: str, path: str, wanted: re.Pattern[str]
+    ) -> Iterator[tuple[float, bool, str]]:
+        """Yield what `split_time` says of each matching line."""
+        text, end = self._logs[node][path].decode(errors="replace") + "\n", 0
+        while found := wanted.search(text, end):
+            start = text.rfind("\n", 0, found.start()) + 1
+            end = text.index("\n", found.start()) + 1
+            if parts := split_time(text[start : end - 1], self._near):
+                yield parts
 
 
 def grep_qemu_logs(logs: Mapping[str, bytes]) -> bytes:
@@ -129,8 +145,8 @@ def grep_qemu_logs(logs: Mapping[str, bytes]) -> bytes:
     )
 
 
-def _find_offset(zones: Sequence[tuple[float, float]], local: float) -> float:
-    """Return the offset at the nearest of these sorted local times."""
+def _find_offset(zones: Zones, local: float) -> float:
+    """Return the offset at the nearest local time."""
     place = bisect_left(zones, (local,))
     return min(zones[max(0, place - 1) : place + 1], key=lambda zone: abs(zone[0] - local))[1]
 
@@ -140,4 +156,8 @@ def _label(path: str, text: str) -> str:
     if domain := QEMU_LOG.search(path):
         return f"qemu:{domain[1]}\t"
     guess = "syslog" if _OF_SYSLOG.match(text) else "pacemaker"
-    return _ORIGINS.get(path.rpartition("/")[2].partition(".")[0], guess) + ":"
+    return f"{_origin(path) or guess}:"
+
+
+def _origin(path: str) -> str | None:
+    return _ORIGINS.get(path.rpartition("/")[2].partition(".")[0])
