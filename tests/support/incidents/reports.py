@@ -8,7 +8,12 @@ from lab.node import Node
 from support.incidents.truth import Answer
 
 FOLDER = "/tmp/reports"
-COLLECTORS = {"crm_report": ("crm_report",), "crmsh": ("crm", "report")}
+_CRM = (
+    "import multiprocessing, runpy; multiprocessing.set_start_method('fork');"
+    "runpy.run_path('/usr/sbin/crm', run_name='__main__')"
+)
+"""`crm report` fails by itself under Python 3.14, which no longer forks by default."""
+COLLECTORS = {"crm_report": ("crm_report",), "crmsh": ("python3", "-c", _CRM, "report")}
 
 
 def collect(node: Node, collector: str, since: float) -> Path:
