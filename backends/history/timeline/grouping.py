@@ -86,8 +86,11 @@ def _cause(number: int, entries: Sequence[Entry], inputs: Sequence[TransitionInp
         return _newest(number, entries, lambda other: is_counted(other, entry))
     if entry.kind in _OF_VM | _UNDECIDED:
         return None
-    was_on = _place(entry.vm, entry.at, inputs)
-    left = was_on if entry.kind == "started" else (entry.node, *was_on)
+    if entry.kind == "started":
+        # The input right after a quick start already has the VM on its new node.
+        left: Collection[str | None] = _place(entry.vm, entry.at, inputs)
+    else:
+        left = (entry.node, *_place(entry.vm, entry.at + _SLACK_S, inputs))
     return _newest(number, entries, lambda other: _explains(other, entry, left))
 
 
@@ -171,7 +174,7 @@ def _newest(number: int, entries: Sequence[Entry], explains: Callable[[Entry], b
 
 def _place(vm: str, at: float, inputs: Sequence[TransitionInput]) -> tuple[str, ...]:
     """The nodes on which a VM last ran, according to the decisions before a moment."""
-    older = [each for each in inputs if each.at <= at + _SLACK_S]
+    older = [each for each in inputs if each.at <= at]
     for each in reversed(older):
         places = active_on(each, vm)
         if places:

@@ -13,7 +13,7 @@ import pytest
 
 from cluster.live.test_command_line import vmferry
 from lab.program import ON_NODE, install_program
-from support.incidents.reports import COLLECTORS, FOLDER, cause_in, collect
+from support.incidents.reports import COLLECTORS, FOLDER, cause_in, collect, mend_crmsh
 from support.incidents.scene import KEPT, Scene
 from support.incidents.truth import Answer
 
@@ -57,6 +57,8 @@ def test_each_report_gives_the_live_cause(
     live = scene.why(vm)
     assert live["cause"] == cause
     install_program(node.root)
+    for member in scene.lab.members.values():
+        mend_crmsh(member)
     node.run("rm", "-rf", FOLDER)
     node.run("mkdir", FOLDER)
 

@@ -8,12 +8,13 @@ from lab.node import Node
 from support.incidents.truth import Answer
 
 FOLDER = "/tmp/reports"
-_CRM = (
-    "import multiprocessing, runpy; multiprocessing.set_start_method('fork');"
-    "runpy.run_path('/usr/sbin/crm', run_name='__main__')"
-)
-"""`crm report` fails by itself under Python 3.14, which no longer forks by default."""
-COLLECTORS = {"crm_report": ("crm_report",), "crmsh": ("python3", "-c", _CRM, "report")}
+COLLECTORS = {"crm_report": ("crm_report",), "crmsh": ("crm", "report")}
+_FORK = "import multiprocessing; multiprocessing.set_start_method('fork', force=True)"
+
+
+def mend_crmsh(node: Node) -> None:
+    """`crm report` fails by itself under Python 3.14, which no longer forks by default."""
+    node.run("sed", "-i", f"1a {_FORK}", "/usr/sbin/crm")
 
 
 def collect(node: Node, collector: str, since: float) -> Path:

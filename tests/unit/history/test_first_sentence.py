@@ -46,6 +46,17 @@ def test_a_guest_without_its_config_file_may_not_have_been_stopped() -> None:
     assert first_sentence(entries, "web").endswith("it may have kept running on alpha")
 
 
+def test_a_start_that_is_recorded_within_a_second_still_follows_from_the_fencing() -> None:
+    moved = {("web", "bravo"): [operation("start", 1019, 0)]}
+    inputs = [
+        taken(cib(950, RUNS), 950),
+        taken(cib(1018, RUNS, down=["alpha"]), 1018),
+        taken(cib(1020, moved, fenced=["alpha"]), 1020),
+    ]
+    chain = chain_of(build_timeline(inputs, [fenced_at(1019)]), "web")
+    assert [each.kind for each in chain] == ["node-lost", "node-fenced", "started"]
+
+
 def failed_migration_and_stop(*, is_seen_unclean: bool):
     on_alpha = [STARTED, operation("migrate_to", 960, 40, rc=1, call=11, to="bravo")]
     stopped = {
