@@ -76,7 +76,7 @@ def test_the_new_deb_finishes_a_move_that_the_old_one_began(debian, settled_lab)
     assert lab.wait_guest("web1", after_ticks=before.ticks + 2).boot_id == before.boot_id
 
 
-@pytest.mark.parametrize("old_release", ["0.4.0"])
+@pytest.mark.parametrize("old_release", ["0.4.0", "0.5.0"])
 def test_the_new_deb_finishes_a_rolling_reboot_that_the_old_one_began(debian, settled_lab, tally):
     lab, journal = settled_lab, debian.path(JOURNAL)
     debian.trust(lab)
