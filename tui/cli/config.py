@@ -256,7 +256,9 @@ def _find_report(options: Options, configuration: Configuration) -> Path | None:
             hosts.update(map(str, listed))
     files = [word for word in files if word not in hosts]
     if files and len(options.hosts) > 1:
-        raise click.UsageError(f"{files[0]} is a report, so give no other HOST or file with it")
+        raise click.UsageError(
+            f"{files[0]} is a report, so it cannot be combined with another HOST or file"
+        )
     return _expand_home(files[0]) if files else None
 
 
@@ -269,7 +271,7 @@ def _load_configuration(options: Options, path: Path) -> Configuration:
         raise BadConfiguration(
             f"there is no configuration file, so there is no cluster {options.cluster!r}",
             where=str(path),
-            fix="write one with the cluster in it, or name a HOST",
+            fix="create one that defines the cluster, or give a HOST",
         )
     return Configuration()
 
@@ -366,7 +368,9 @@ def _read(path: Path, *, required: bool) -> Configuration | None:
         written = tomllib.loads(_decode(data, str(path)))
     except tomllib.TOMLDecodeError as error:
         raise BadConfiguration(
-            f"the configuration is not TOML: {error}", where=str(path), fix="correct that line"
+            f"the configuration is not valid TOML: {error}",
+            where=str(path),
+            fix="correct that line",
         ) from error
     except ValueError as error:
         what = "the configuration has a number with too many digits"
@@ -382,8 +386,8 @@ def _expand_home(file: str) -> Path:
     try:
         return Path(file).expanduser()
     except (RuntimeError, ValueError) as error:
-        what = f"{file!r} is in the home of a user who does not exist"
-        raise BadConfiguration(what, fix="write ~/ for your own home") from error
+        what = f"{file!r} is in the home directory of a user who does not exist"
+        raise BadConfiguration(what, fix="write ~/ for your own home directory") from error
 
 
 def _decode(data: bytes, where: str) -> str:
@@ -469,7 +473,7 @@ def _reword_error(what: str) -> str:
     what = re.sub(r"^Object contains unknown field", "there is no key", what)
     what = re.sub(r"^Object missing required field (.+)", r"the key \1 is missing", what)
     if "matching regex" in what:
-        return "an agent is named ocf:PROVIDER:TYPE"
+        return "an agent must be written as ocf:PROVIDER:TYPE"
     return "it is empty" if "of length >= 1" in what else what
 
 

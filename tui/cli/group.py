@@ -22,7 +22,7 @@ SECTIONS = {
     "Commands that change nothing": {
         "status": "Show nodes, VMs and migrations.",
         "resources": "Print all resources and what they depend on.",
-        "watch": "Print a line for each event.",
+        "watch": "Print events as they happen.",
         "since": "List what happened, most serious first.",
         "why": "Explain the state of a VM or node.",
         "logs": "Show the merged logs of all nodes.",
@@ -30,39 +30,39 @@ SECTIONS = {
         "preview": "Show what moving a VM would do.",
         "doctor": "Check whether VMs can migrate live.",
         "audit": "Check whether the cluster survives the failure of a node.",
-        "check": "Judge the cluster for Nagios, Icinga or Checkmk.",
+        "check": "Run as a plugin for Nagios, Icinga or Checkmk.",
     },
     "Commands that change a VM": {
-        "move": "Move one VM or several to a node.",
+        "move": "Move one or more VMs to a node.",
         "migrate": "Move a VM to a node.",
-        "abort": "End a migration; the guest keeps running.",
+        "abort": "Abort a migration, and keep the guest running.",
         "start": "Start a VM that was shut down.",
         "stop": "Shut a VM down, and keep it stopped.",
         "restart": "Reboot a VM: shut it down and start it again.",
-        "ban": "Ban a VM from a node, or lift the ban.",
-        "prefer": "Make a VM prefer a node, or lift the preference.",
-        "clear": "Remove a VM's bans and its preference.",
+        "ban": "Ban a VM from a node, or remove the ban.",
+        "prefer": "Make a VM prefer a node, or remove the preference.",
+        "clear": "Remove a VM's bans and its node preference.",
         "cleanup": "Clean up the failures of a VM or another resource.",
-        "refresh": "Have Pacemaker check again where a VM runs.",
+        "refresh": "Have Pacemaker check again where a VM is running.",
         "manage": "Let Pacemaker manage a VM again.",
         "unmanage": "Keep Pacemaker from starting, stopping or moving a VM.",
-        "fix": "Make a VM fit to migrate live, without a restart.",
-        "adopt": "Put a libvirt domain under Pacemaker while it runs.",
-        "release": "Take a VM out of Pacemaker; it keeps running.",
+        "fix": "Prepare a VM for live migration, without a restart.",
+        "adopt": "Add a libvirt domain to Pacemaker, without a restart.",
+        "release": "Remove a VM from Pacemaker, but keep it running.",
     },
     "Commands that change a node": {
-        "evacuate": "Move all VMs away from a node.",
-        "unstandby": "End the standby of a node, so that it runs VMs again.",
+        "evacuate": "Move all VMs off a node, and put it into standby.",
+        "unstandby": "Take a node out of standby, so that it can run VMs again.",
         "failback": "Move VMs back after a failover or an evacuation.",
-        "fence-test": "Prove that the fence device cuts the power to an empty node.",
+        "fence-test": "Test fencing by cutting the power to an empty node.",
         "confirm-fencing": "Confirm that a node is off, after its fencing failed.",
     },
     "Commands that change the cluster": {
         "balance": "Even out the memory use of the nodes.",
         "rolling-reboot": "Reboot the nodes one by one while their VMs keep running.",
-        "shutdown-cluster": "Stop all guests and storage, as before a power cut.",
+        "shutdown-cluster": "Stop all guests and storage, such as before a power cut.",
         "start-cluster": "Start the cluster again, with the VMs that ran before.",
-        "maintenance": "Start or end maintenance mode of a VM, a node or the cluster.",
+        "maintenance": "Turn maintenance mode on or off for a VM, a node or the cluster.",
         "undo": "Undo the last thing that vmferry did.",
     },
     "Other commands": {
@@ -85,9 +85,10 @@ FORMER_NAMES = {"fenced": "confirm-fencing"}
 """Earlier names of commands. They go on working, and the help does not list them."""
 
 HOST = (
-    "HOST is any node of the cluster, written as for ssh. Without one, vmferry uses the default "
-    "cluster of the configuration file, or the cluster that this machine belongs to. A crm_report, "
-    "a sosreport or a CIB can take its place, as in ./report.tar.bz2; vmferry then logs in nowhere."
+    "HOST is any node of the cluster, written as you would for ssh. Without a HOST, vmferry uses "
+    "the default cluster from the configuration file, or the cluster that this machine belongs to. "
+    "Instead of a HOST, you can give the path of a crm_report, a sosreport or a CIB file, such as "
+    "./report.tar.bz2. vmferry then does not connect to any node."
 )
 
 MANUAL = (
@@ -140,7 +141,7 @@ class Group(Command, click.Group):
                 continue
             if word in COMMANDS:
                 raise click.UsageError(
-                    f"{word!r} is a command and comes first: vmferry {word} … "
+                    f"{word!r} is a command and must come first: vmferry {word} … "
                     f"(for a host, use --host {word})",
                     ctx,
                 )
@@ -155,7 +156,7 @@ class Group(Command, click.Group):
         raise Unknown(
             f"there is no command {word!r}",
             fix=f"did you mean {suggest(word, intended, others, COMMANDS)}? "
-            f"If it is a host: --host {word}",
+            f"If it is a host, use --host {word}",
         )
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -189,10 +190,10 @@ def _is_host(ctx: click.Context, word: str) -> bool:
     subcommand_metavar="[HOST]... | COMMAND",
     examples={
         "vmferry alpha": "Open the board of the cluster that alpha belongs to",
-        "vmferry alpha --at 02:13": "Show it as it was at 02:13",
+        "vmferry alpha --at 02:13": "Show the board as it was at 02:13",
         "vmferry move --help": "Describe a command, with examples",
     },
-    epilog=f"{HOST} Exit codes: {', '.join(f'{code} {code.meaning}' for code in ExitCode)}."
+    epilog=f"{HOST}\n\nExit codes: {', '.join(f'{code} {code.meaning}' for code in ExitCode)}."
     f"\n\n{MANUAL}",
 )
 @click.version_option(package_name="vmferry", message="%(package)s %(version)s")
@@ -200,14 +201,15 @@ def _is_host(ctx: click.Context, word: str) -> bool:
 @takes_session
 @click.pass_context
 def vmferry(ctx: click.Context, session: Session, at: str | None) -> int | None:
-    """Show the virtual machines of a Pacemaker cluster live, and move them between its nodes.
+    """Monitor the virtual machines of a Pacemaker cluster, and migrate them between its nodes.
 
-    Without a command, the board opens: drag a VM to another node, or press m.
+    Without a command, vmferry opens the board, a live view of all nodes and VMs. To move a VM, drag
+    it to another node, or press m.
     """
     if ctx.invoked_subcommand is None:
         return open_board(session, at)
     if at is None:
         return None
     if ctx.invoked_subcommand == board.name:
-        raise click.UsageError("--at comes after the HOST", ctx)
-    raise click.UsageError(f"--at belongs to the board, not to {ctx.invoked_subcommand}", ctx)
+        raise click.UsageError("--at must come after the HOST", ctx)
+    raise click.UsageError(f"--at applies to the board, not to {ctx.invoked_subcommand}", ctx)

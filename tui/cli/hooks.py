@@ -22,11 +22,11 @@ def hook_errors(commands: Sequence[Sequence[str]]) -> list[BadConfiguration]:
 
 
 def _explain(program: str) -> BadConfiguration:
-    what, fix = "was not found", "correct `command` of [[hooks]] in the configuration"
+    what, fix = "was not found", "correct `command` under [[hooks]] in the configuration file"
     if "/" in program and Path(program).is_file():
         what, fix = "is not executable", f"chmod +x {shlex.quote(program)}"
     elif " " in program:
-        fix = f"there is no shell: write command = {json.dumps(program.split())}"
+        fix = f"hooks do not run in a shell, so write command = {json.dumps(program.split())}"
     return BadConfiguration(f"the hook {program!r} {what}", fix=fix)
 
 

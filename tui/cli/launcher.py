@@ -106,7 +106,7 @@ async def _wait_for_supervision(
 ) -> None:
     """Print how the interrupted actions have ended, and close the backend."""
     if not supervising.done():
-        _print(terminal, [SUPERVISING, "Ctrl-C ends the wait."])
+        _print(terminal, [SUPERVISING, "Press Ctrl-C to stop waiting."])
     try:
         _print(terminal, await supervising)
     except asyncio.CancelledError:  # Ctrl-C or SIGTERM

@@ -46,7 +46,7 @@ def _open(path: Path) -> _LogFile:
         handler = _LogFile(path, encoding="utf-8")
     except OSError as error:
         raise BadConfiguration(
-            f"cannot write the log: {error.strerror}", where=str(path), fix="name another file"
+            f"cannot write the log: {error.strerror}", where=str(path), fix="choose another file"
         ) from error
     handler.setFormatter(_WithoutSecrets(_FORMAT))
     return handler

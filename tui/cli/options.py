@@ -99,13 +99,13 @@ _EVERYWHERE = (
         multiple=True,
         metavar="HOST",
         shell_complete=host_names,
-        help="Same as the HOST argument. Repeatable.",
+        help="Same as the HOST argument. Can be repeated.",
     ),
     _option(
         *("-c", "--cluster"),
         metavar="NAME",
         shell_complete=cluster_names,
-        help="A cluster from the configuration file.",
+        help="Use this cluster from the configuration file.",
     ),
     _file("--ssh-config", "Use FILE instead of ~/.ssh/config."),
     _file("--known-hosts", "Use FILE instead of ~/.ssh/known_hosts."),
@@ -125,21 +125,22 @@ _EVERYWHERE = (
         "--no-protect",
         is_flag=True,
         section=COMMON,
-        help="Do not set on-fail=block for a move: a failed migration may reboot its guest.",
+        help="Do not set on-fail=block during a move. A failed migration may then reboot the "
+        "guest.",
     ),
     _option(
         "--no-tune",
         is_flag=True,
         section=COMMON,
-        help="Keep the timeout and the options of a migration as they are configured.",
+        help="Do not adjust the configured migration timeout and options.",
     ),
     _option(
         *("--max-pause", "max_pause_ms"),
         type=parse_pause_ms,
         metavar="TIME",
         section=COMMON,
-        help="The longest pause that QEMU may aim for, such as 2s; the real one can be longer. "
-        "Default: 500ms, or the VM's migration_downtime if that is more.",
+        help="The longest downtime that QEMU may aim for, such as 2s. The actual downtime can be "
+        "longer. The default is 500ms, or the VM's migration_downtime if that is higher.",
     ),
     _file("--config", "Use FILE instead of ~/.config/vmferry/config.toml.", COMMON),
     _file("--log", "Write a log to FILE.", COMMON),

@@ -18,7 +18,7 @@ def require_pacemaker(cluster: Cluster) -> None:
     exit code of a query."""
     if cluster.shutdown and is_pacemaker_silent(cluster):
         raise ClusterStopped(
-            "Pacemaker does not answer on any node", fix=f"`{START_CLUSTER}` starts it again"
+            "Pacemaker is not responding on any node", fix=f"`{START_CLUSTER}` starts it again"
         )
 
 

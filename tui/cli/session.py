@@ -46,7 +46,7 @@ class Session(Struct, frozen=True):
         Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
         """
         if self.is_demo and (self.options.hosts or self.options.cluster):
-            raise click.UsageError("the demo has its own cluster, so it takes no HOST and no -c")
+            raise click.UsageError("the demo has its own cluster, so it takes no HOST or -c")
         target = resolve(self.options)
         log_to(target.log)
         Pace.setting = target.timeout_factor

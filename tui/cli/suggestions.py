@@ -98,7 +98,7 @@ def intended_option(error: click.NoSuchOption) -> str | None:
         for name in command.list_commands(error.ctx):
             each = command.get_command(error.ctx, name)
             if each is not None and typed in _long_options(each, error.ctx):
-                return f"it comes after the command: `{error.ctx.command_path} {name} {typed}`"
+                return f"put it after the command: `{error.ctx.command_path} {name} {typed}`"
     names = {name.lstrip("-"): name for name in _long_options(command, error.ctx)}
     word = typed.lstrip("-")
     if len(word) == 1:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-SUPERVISING = "vmferry starts nothing new, waits for its running migrations, and cleans up."
+SUPERVISING = "vmferry will start nothing new, wait for its running migrations, and then clean up."
 _ARRIVES_WITHIN_S = 3.0
 """For how long a write that was interrupted on its way may still reach the CIB."""
 

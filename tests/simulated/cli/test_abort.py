@@ -76,7 +76,7 @@ def test_an_abort_that_may_restart_another_guest_in_flight_takes_more_than_a_yes
     ended = vmferry("abort", "web1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, [])
     assert "build-7 is migrating to a node where it ran before" in ended.err
-    assert "--yes does not cover the stop or reboot of build-7" in ended.err
+    assert "--yes does not cover stopping or rebooting build-7" in ended.err
     accepted = vmferry("abort", "web1", "--yes", "--allow-reboot", on=two_in_flight())
     assert accepted.code == 0, accepted.err
 
@@ -102,7 +102,7 @@ def test_an_abort_after_which_another_guest_is_stopped_takes_more_than_a_yes(
     ended = vmferry("abort", "web1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, [])
     assert "legacy-erp is stopped" in ended.err
-    assert "--yes does not cover the stop or reboot of legacy-erp" in ended.err
+    assert "--yes does not cover stopping or rebooting legacy-erp" in ended.err
     accepted = vmferry("abort", "web1", "--yes", "--allow-reboot", on=displacing())
     assert accepted.code == 0, accepted.err
 

@@ -128,7 +128,7 @@ def test_hosts_may_be_words_or_options(vmferry: Vmferry) -> None:
         ("[clusters.prod]\nhosts = ['a']\nhsots = 1", ("clusters.prod", "hsots")),
         pytest.param("a = " + "[" * 2000, ("nested brackets",), id="nested"),
         ("clusters = 3", ("clusters: a table is needed",)),
-        ("default = prod", ("not TOML", "line 1")),
+        ("default = prod", ("not valid TOML", "line 1")),
         ("[clusters.other]\nhosts = ['a']", ("no cluster 'prod'", "other")),
     ],
 )

@@ -102,7 +102,7 @@ def test_what_is_alike_stands_together(vmferry: Vmferry) -> None:
     out = vmferry("doctor", on=healthy()).out
     assert out.count("resource: on-fail") == 1
     assert "  web1, web2, " in out
-    assert "more like these: --json has them all" in out
+    assert "more like these; --json lists them all" in out
 
 
 def test_json_is_as_it_is_written_down(vmferry: Vmferry) -> None:

@@ -201,7 +201,9 @@ def test_a_reboot_is_confirmed_on_its_own_and_not_by_the_name_of_the_node(
     with on_terminal(home, "evacuate", "bravo") as terminal:
         terminal.until_writes("Evacuate bravo VM by VM? [y/N] ")
         terminal.type("y\n")
-        terminal.until_writes("Type REBOOT to accept the stop of mail, or Enter to do without: ")
+        terminal.until_writes(
+            "Type REBOOT to accept the stop of mail, or press Enter to skip that: "
+        )
         terminal.type(typed)
         assert terminal.end() == code
     assert says in terminal.written

@@ -107,7 +107,7 @@ def test_without_a_word_of_consent_it_is_told_and_left(
     backend = calm()
     leave_open(backend, journal, "web1", "bravo")
     ended = vmferry("clear", "web2", on=backend)
-    assert "an earlier run was cut short while moving web1 from alpha to bravo" in ended.err
+    assert "an earlier run was interrupted while moving web1 from alpha to bravo" in ended.err
     assert (written(backend), opened(home)) == ([], 1)
 
 

@@ -26,7 +26,7 @@ def test_a_move_during_a_backup_says_to_wait(vmferry):
     backend.world.guest("web1").job = "Backup"
     ended = vmferry("move", "web1", "bravo", "--yes", on=backend)
     assert ended.code == 4
-    assert "wait for it to end" in ended.err and "--allow-reboot" not in ended.err
+    assert "wait for the job to finish" in ended.err and "--allow-reboot" not in ended.err
 
 
 def test_several_vms_move_live_with_one_plan(vmferry: Vmferry) -> None:

@@ -163,7 +163,7 @@ def test_the_demo_says_why_it_has_no_archive_and_leaves_no_file(
 ) -> None:
     file = tmp_path / "incident.tar.gz"
     ended = vmferry("report", "--archive", str(file), on=SimulatedBackend(3, 6, 1, 100, "calm"))
-    assert ended.code == 4 and "the demo has no Pacemaker" in ended.err
+    assert ended.code == 4 and "the demo has no real Pacemaker" in ended.err
     assert not file.exists()
 
 

@@ -176,7 +176,7 @@ def test_a_node_whose_vm_is_not_decided_about_is_left_out(vmferry: Vmferry) -> N
     [
         (["rolling-reboot", "nosuch", "--yes"], 2, "no node 'nosuch'"),
         (["rolling-reboot", "charlie"], 4, "no terminal to confirm on"),
-        (["rolling-reboot", "--end", "charlie"], 2, "take no NODE"),
+        (["rolling-reboot", "--end", "charlie"], 2, "cannot be combined with a NODE"),
         (["rolling-reboot", "--reboot", "it's"], 2, "--reboot"),
         (["fence-test", "charlie", "--yes"], 4, "empty and in standby first"),
     ],

@@ -94,7 +94,7 @@ def test_a_domain_whose_name_looks_like_a_list_is_one_vm(vmferry, domain):
 
 def test_a_tagged_vm_that_is_shut_down_does_not_prevent_a_move(vmferry):
     ended = vmferry("move", "tag:dev", "alpha", "--dry-run", on=calm())
-    assert ended.code == 0 and "leaving out staging" in ended.err
+    assert ended.code == 0 and "skipping staging" in ended.err
 
 
 @pytest.mark.parametrize(("other", "code"), [("web1", 0), ("mail", 1)])

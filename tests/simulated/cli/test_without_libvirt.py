@@ -72,5 +72,5 @@ def test_member_needs_libvirt_unless_all_vms_are_banned_from_it(vmferry, is_bann
         stale=(StaleSource("libvirt", "store", 1.0, "off"),),
     )
     assert vmferry("check", "--quick", on=StillBackend(cluster)).code == (0 if is_banned else 1)
-    assert ("has not answered" in vmferry("status", on=StillBackend(cluster)).out) != is_banned
+    assert ("has not responded" in vmferry("status", on=StillBackend(cluster)).out) != is_banned
     assert ("no-vms" in refusal(cluster, ("web1",), "store").reasons[0]) == is_banned

@@ -138,4 +138,4 @@ def test_status_gives_the_reason_of_several_silent_nodes_once(vmferry):
         backend.world.stop_libvirt(node)
     status = vmferry("status", on=backend).out
     assert status.count("connection refused") == 1
-    assert "libvirt on charlie, delta has not answered" in status
+    assert "libvirt on charlie, delta has not responded" in status

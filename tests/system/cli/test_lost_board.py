@@ -72,7 +72,7 @@ async def test_a_copy_that_fails_after_a_hang_up_is_rescued(home, handler):
 def test_a_bug_costs_no_supervision_and_shows_no_variables(home, part):
     with migrating(home, part) as terminal:
         terminal.process.send_signal(signal.SIGUSR1)
-        terminal.until_writes("starts nothing new")
+        terminal.until_writes("will start nothing new")
         assert terminal.echoes
         terminal.process.send_signal(signal.SIGUSR2)
         assert terminal.end() == 1
@@ -90,7 +90,7 @@ def test_a_bug_costs_no_supervision_and_shows_no_variables(home, part):
 def test_the_wait_without_a_screen_can_be_ended(home, number):
     with migrating(home) as terminal:
         terminal.process.send_signal(signal.SIGHUP)
-        terminal.until_writes("starts nothing new")
+        terminal.until_writes("will start nothing new")
         terminal.process.send_signal(number)
         assert terminal.end() == 130
     assert "cleans up at its next start" in terminal.written
@@ -110,7 +110,7 @@ def test_a_copy_that_fails_after_quitting_is_rescued(home):
         terminal.type("q")
         terminal.until_sees("Wait and quit")
         terminal.type("q")
-        terminal.until_writes("starts nothing new")
+        terminal.until_writes("will start nothing new")
         assert terminal.echoes
         terminal.process.send_signal(signal.SIGHUP)
         terminal.process.send_signal(signal.SIGUSR2)
@@ -143,7 +143,7 @@ async def test_a_command_rescues_a_copy_that_fails_after_a_hang_up(home):
 def test_the_wait_of_a_command_can_be_ended(home, number):
     with migrating_by_command(home) as terminal:
         terminal.process.send_signal(signal.SIGHUP)
-        terminal.until_writes("starts nothing new")
+        terminal.until_writes("will start nothing new")
         terminal.process.send_signal(number)
         assert terminal.end() == 130
     assert "detached" in terminal.written

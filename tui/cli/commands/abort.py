@@ -33,19 +33,23 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry abort web1": "End the migration of web1; it keeps running where it is",
+        "vmferry abort web1": "Abort the migration, and keep web1 running where it is",
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))
 @takes_change_options(
-    yes="Do not ask.", allow_reboot="With --yes: accept that other guests may be rebooted."
+    yes="Do not ask for confirmation.",
+    allow_reboot="With --yes: allow other guests to be rebooted.",
 )
 def abort(session: Session, given: ChangeOptions, vm: str) -> int:
-    """End the migration of VM. Its guest keeps running where it is, and is not restarted.
+    """Abort the migration of VM. Its guest keeps running where it is, and is not restarted.
 
-    Works no matter who started the migration. Also recovers a VM that is blocked after a failed
-    migration, and takes back what an abandoned operation has left on it. Shows the steps and asks
-    first. If the guest of another migrating VM might be restarted, you confirm that separately.
+    This works no matter who started the migration. The command also recovers a VM that is blocked
+    after a failed migration, and reverts the temporary settings that an abandoned operation has
+    left on the VM.
+
+    vmferry shows the steps and asks for confirmation. If the guest of another migrating VM might be
+    restarted, you must confirm that separately.
     """
     return invoke(session, given, "abort", partial(_abort, vm))
 

@@ -29,7 +29,9 @@ def _parse_timeouts(
     timeouts = {}
     for each in given:
         if not (found := re.fullmatch(rf"({'|'.join(TIMEOUTS)})=([1-9][0-9]{{0,5}})s?", each)):
-            raise click.BadParameter(f"write it like stop=300, for {', '.join(TIMEOUTS)}")
+            raise click.BadParameter(
+                f"write it like stop=300; the operations are {', '.join(TIMEOUTS)}"
+            )
         timeouts[found[1]] = f"{found[2]}s"
     return timeouts
 
@@ -38,19 +40,24 @@ def _parse_timeouts(
     cls=Command,
     examples={
         "vmferry adopt wiki --dry-run": "Show the resource that wiki would get",
-        "vmferry adopt wiki --like web1": "Adopt it with the settings of web1; asks first",
+        "vmferry adopt wiki --like web1": "Adopt it with the settings of web1, after confirmation",
     },
 )
 @click.argument("domain", shell_complete=names_of("domains"))
 @click.option("--name", metavar="NAME", help="The name of the resource.")
-@click.option("--like", metavar="VM", shell_complete=names_of("vms"), help="Follow this VM alone.")
-@click.option("--agent", metavar="AGENT", help="Use this agent, and no template.")
+@click.option(
+    "--like",
+    metavar="VM",
+    shell_complete=names_of("vms"),
+    help="Model the resource on this VM only.",
+)
+@click.option("--agent", metavar="AGENT", help="Use this resource agent instead of a template.")
 @click.option("--template", metavar="NAME", help="Use this resource template.")
 @click.option(
     "--transport",
     type=click.Choice(sorted(TRANSPORTS)),
     metavar="NAME",
-    help="Its migration_transport, such as ssh.",
+    help="The resource's migration_transport, such as ssh.",
 )
 @click.option(
     "--timeout",
@@ -58,33 +65,39 @@ def _parse_timeouts(
     metavar="OP=SECONDS",
     multiple=True,
     callback=_parse_timeouts,
-    help="The timeout of an operation. May be repeated.",
+    help="The timeout of an operation. Can be repeated.",
 )
-@click.option("--definition", metavar="PATH", help="The file for its XML, on the nodes.")
+@click.option("--definition", metavar="PATH", help="Where to store the domain's XML on the nodes.")
 @click.option(
     "--needs",
     metavar="RESOURCE",
     multiple=True,
-    help="Run it after and with this, instead of what vmferry finds. May be repeated.",
+    help="Start the VM after RESOURCE, and on the same node. Replaces the dependencies that "
+    "vmferry detects. Can be repeated.",
 )
 @click.option(
     "--from",
     "node",
     metavar="NODE",
     shell_complete=names_of("nodes"),
-    help="Whose definition counts, if it is shut off.",
+    help="If the domain is shut off, use its definition from NODE.",
 )
 @takes_harmless_options
 def adopt(session: Session, given: ChangeOptions, domain: str, **options: Any) -> int:
-    """Create a resource for DOMAIN. Its guest keeps running where it is, or stays shut off.
+    """Create a Pacemaker resource for the libvirt domain DOMAIN. Its guest keeps running where it
+    is, or stays shut off.
 
-    The resource follows the other VMs, and gets constraints on the storage of its disks. Its
-    definition is written on the nodes, and libvirt's autostart is turned off. Shows the plan and
-    asks first.
+    The resource is modelled on the other VMs, and gets constraints that tie it to the storage of
+    its disks. The domain's XML definition is written to the nodes, and libvirt's autostart is
+    turned off.
+
+    vmferry shows the plan and asks for confirmation.
     """
     wishes = Wishes(**options)
     if wishes.agent and wishes.template:
-        raise click.UsageError("a template names its agent: give --agent or --template")
+        raise click.UsageError(
+            "give either --agent or --template, because a template already specifies its agent"
+        )
     return invoke(session, given, "adopt", partial(_adopt, domain, wishes))
 
 
@@ -94,7 +107,7 @@ async def _adopt(domain: str, wishes: Wishes, cli: Invocation) -> None:
     await cli.prepare()
     for vm in cli.backend.cluster.vms:
         if vm.domain == domain and vm.managed and not vm.maintenance:
-            said = f"the domain {domain} has the resource {vm.id} already"
+            said = f"the domain {domain} already has the resource {vm.id}"
             cli.report_needless(vm_subject(cli.backend, vm.id), said)
             return
     proposal = await propose_adoption(cli.context, domain, wishes)

@@ -33,13 +33,15 @@ from tui.cli.session import Session
     },
 )
 @click.option("--pairs", is_flag=True, help="Also simulate the failure of any two nodes at once.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @takes_hosts
 def audit(session: Session, pairs: bool, as_json: bool) -> int:
-    """Check whether every VM would run again if a node failed, and if not, why not.
+    """Check whether every VM would run again after a node failure, and explain why if one would
+    not.
 
-    The cluster's own scheduler simulates the failure of each node; nothing is changed. Exit code 0:
-    the cluster survives each of them. 1: it does not.
+    The cluster's own scheduler simulates the failure of each node. Nothing is changed.
+
+    The exit code is 0 if the cluster survives each of these failures, and 1 if it does not.
     """
     found, fenced, name = run(_audit(session.connect(session.prepare()), pairs=pairs))
     if as_json:
@@ -68,8 +70,8 @@ def _show_fencings(fenced: Fencings, now: float) -> None:
     if unproven and Viewing.report:
         words.append(f"the report does not show whether fencing works for {any_of(unproven)}")
     elif unproven:
-        test = "`vmferry fence-test` tries it, by cutting the power to an empty node"
-        words.append(f"no fencing of {any_of(unproven)} is on record: {test}")
+        test = "`vmferry fence-test` tests fencing by cutting the power to an empty node"
+        words.append(f"no fencing of {any_of(unproven)} is on record; {test}")
     say("; ".join(words), Tone.QUIET)
 
 

@@ -25,8 +25,10 @@ from tui.cli.session import Session
 def balance(session: Session, given: ChangeOptions) -> int:
     """Even out the memory use of the nodes with live migrations.
 
-    Shows the plan and asks first. It does nothing if the nodes differ by no more than 10 percentage
-    points, unless one is short of CPU time. Busy VMs and those that are tied to others stay.
+    Nothing is moved if the nodes differ by 10 percentage points or less, unless a node is short of
+    CPU time. Busy VMs, and VMs that are tied to others, stay where they are.
+
+    vmferry shows the plan and asks for confirmation.
     """
     return invoke(session, given, "balance", _balance)
 

@@ -18,21 +18,26 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry ban web1 alpha --for 2h": "web1 leaves alpha, and may return in two hours",
-        "vmferry ban web1 alpha --lift": "web1 may run on alpha again",
+        "vmferry ban web1 alpha --for 2h": "Keep web1 off alpha for two hours",
+        "vmferry ban web1 alpha --lift": "Allow web1 to run on alpha again",
     },
 )
 @VMS
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option("--for", "lifetime", metavar="TIME", help="How long, such as 90m, 2h or 1d.")
+@click.option(
+    "--for", "lifetime", metavar="TIME", help="How long the ban lasts, such as 90m, 2h or 1d."
+)
 @click.option("--lift", is_flag=True, help="Remove the ban.")
 @takes_consent
 def ban(
     session: Session, given: ChangeOptions, vm: str, node: str, lifetime: str | None, lift: bool
 ) -> int:
-    """Ban VM from NODE. If it runs there, Pacemaker moves it at once, live where possible.
+    """Ban VM from NODE. If the VM is running there, Pacemaker moves it immediately, live where
+    possible.
 
-    Shows where it would go, and asks first. Without --for, the ban holds until --lift removes it.
+    Without --for, the ban stays until you remove it with --lift.
+
+    vmferry shows where the VM would go, and asks for confirmation.
     """
     kind = ChangeKind.LIFT_BAN if lift else ChangeKind.BAN
     limit = duration_s(lifetime) if lifetime is not None else None

@@ -24,12 +24,16 @@ from tui.session.facts import collect_facts, with_moves
 @click.command(
     cls=Command,
     examples={
-        "vmferry check alpha bravo": "One line; bravo is asked if alpha does not answer",
-        "vmferry check --all": "A line for each cluster of the configuration, the worst first",
+        "vmferry check alpha bravo": "Check through alpha, or through bravo if alpha is down",
+        "vmferry check --all": "Print one line for each configured cluster, worst first",
     },
 )
-@click.option("--all", "every", is_flag=True, help="Check each cluster of the configuration.")
-@click.option("--quick", is_flag=True, help="Do not ask the doctor and the scheduler.")
+@click.option("--all", "every", is_flag=True, help="Check every cluster in the configuration file.")
+@click.option(
+    "--quick",
+    is_flag=True,
+    help="Skip the checks of `vmferry doctor` and the scheduler simulations.",
+)
 @click.option(
     "-t",
     "--timeout",
@@ -37,11 +41,12 @@ from tui.session.facts import collect_facts, with_moves
     type=click.IntRange(1, 3600),
     default=50,
     metavar="SECONDS",
-    help="Give up after this time; 50 by default.",
+    help="Give up after this many seconds. The default is 50.",
 )
 @takes_hosts
 def check(session: Session, every: bool, quick: bool, timeout_s: int) -> int:
-    """Print what the board counts as problems in one line, with performance data.
+    """Run as a monitoring plugin: print the cluster's problems on one line, with performance data.
+    These are the same problems that the board shows.
 
     The exit codes are those of monitoring plugins: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN.
     """
@@ -59,7 +64,7 @@ def check(session: Session, every: bool, quick: bool, timeout_s: int) -> int:
 def _each_cluster(session: Session) -> list[Session]:
     options = session.options
     if options.hosts or options.cluster:
-        raise BadConfiguration("--all takes no HOST and no -c")
+        raise BadConfiguration("--all cannot be combined with a HOST or -c")
     if not (names := known_clusters(options.config)):
         raise BadConfiguration("no cluster is configured", fix="add [clusters.NAME] to config.toml")
     return [replace(session, options=replace(options, cluster=name)) for name in names]
@@ -86,7 +91,7 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
                     async with asyncio.timeout_at(deadline):
                         inputs = await with_moves(backend, inputs)
             except (VmferryError, TimeoutError) as error:  # a VM that is down must still be told
-                gaps.append(f"not known which VMs can migrate live: {str(error) or 'timed out'}")
+                gaps.append(f"cannot tell which VMs can migrate live: {str(error) or 'timed out'}")
         warnings = [Problem(Grade.WARNING, ProblemKind.SOURCE, gap) for gap in gaps]
         title = target.name or cluster.name or name or "cluster"
         return summarize(title, cluster, judge_health(cluster, inputs), warnings)

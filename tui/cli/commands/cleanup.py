@@ -15,16 +15,17 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    examples={"vmferry cleanup web1": "Let Pacemaker try web1 again where it has failed"},
+    examples={"vmferry cleanup web1": "Let Pacemaker retry web1 on the nodes where it failed"},
 )
 @click.argument("name", metavar="NAME[,NAME...]", shell_complete=lists_of_vms())
 @takes_consent
 def cleanup(session: Session, given: ChangeOptions, name: str) -> int:
-    """Have Pacemaker forget the failures of NAME, a VM or another resource, and check again where
-    it runs.
+    """Clear the failures of NAME, which is a VM or another resource, and have Pacemaker check again
+    where it is running.
 
-    A VM is put into maintenance mode for this, so its guest is not restarted. Shows what
-    Pacemaker would do without the failures, and asks first.
+    A VM is put into maintenance mode during the cleanup, so that its guest is not restarted.
+
+    vmferry shows what Pacemaker would do once the failures are cleared, and asks for confirmation.
     """
     return run_change(
         session,

@@ -39,11 +39,14 @@ from tui.cli.session import Session
 @VMS
 @takes_change_options()
 def clear(session: Session, given: ChangeOptions, vm: str) -> int:
-    """Remove all bans and the preference of VM, whoever has set them. After an interrupted
-    operation, revert only what that has set: its constraint, on-fail=block, tuning, maintenance
-    mode. The last line then names the constraints that stay.
+    """Remove all bans and the node preference of VM, no matter who set them.
 
-    Shows the constraints and what Pacemaker would do without them, and asks first.
+    After an interrupted operation, the command reverts only what that operation set: its
+    constraint, on-fail=block, migration tuning and maintenance mode. The last line of the output
+    then lists the constraints that remain.
+
+    vmferry shows the constraints and what Pacemaker would do without them, and asks for
+    confirmation.
     """
     return invoke_with_list(session, given, "clear", vm, _clear)
 
@@ -67,7 +70,7 @@ async def _finish_interrupted(cli: Invocation) -> set[str]:
 def _report_kept(cli: Invocation, subject: Subject, names: Sequence[str]) -> None:
     cli.printer.print_json("done", {**subject.name, **subject.state()})
     kept = "; ".join(describe_kept(cli.backend.cluster, name) for name in names)
-    cli.printer.print_text(f"nothing is left of the earlier operation; {kept}")
+    cli.printer.print_text(f"the earlier operation has been cleaned up; {kept}")
 
 
 async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
@@ -89,7 +92,7 @@ async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
 
     def require_all() -> None:
         if skipped := [vm for vm in with_leftovers if vm not in cleared]:
-            raise WorkflowFailed(f"skipped {some_of(skipped)}", fix="the plan says why")
+            raise WorkflowFailed(f"skipped {some_of(skipped)}", fix="see the plan for the reason")
 
     removed = [constraint_document(c) for part in proposal.plan for c in part.plan.constraints]
     document = {"vm": None, "constraints": removed, **actions_document(proposal)}

@@ -17,18 +17,18 @@ class CompletionCommand(Command):
 @click.command(
     cls=CompletionCommand,
     examples={
-        'eval "$(vmferry completion bash)"': "In ~/.bashrc",
-        'eval "$(vmferry completion zsh)"': "In ~/.zshrc, after compinit",
-        "vmferry completion fish > ~/.config/fish/completions/vmferry.fish": "Once, for fish",
+        'eval "$(vmferry completion bash)"': "Add this to ~/.bashrc",
+        'eval "$(vmferry completion zsh)"': "Add this to ~/.zshrc, after compinit",
+        "vmferry completion fish > ~/.config/fish/completions/vmferry.fish": "Run this once",
     },
 )
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 @takes_session
 def completion(session: Session, shell: str) -> int:
-    """Print the script that makes SHELL complete what you type after `vmferry`.
+    """Print the script that sets up tab completion for vmferry in SHELL.
 
-    The names of VMs and nodes come from the cluster if it answers within a second or so, otherwise
-    from its last answer.
+    The names of VMs and nodes come from the cluster. If the cluster does not respond within about a
+    second, the names from its last response are used.
     """
     from tui.cli.entry import COMPLETE
     from tui.cli.group import vmferry

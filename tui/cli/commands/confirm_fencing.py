@@ -16,17 +16,22 @@ from tui.cli.session import Session
 @click.command(
     "confirm-fencing",
     cls=Command,
-    examples={"vmferry confirm-fencing alpha": "alpha is definitely off: start its VMs"},
+    examples={"vmferry confirm-fencing alpha": "Confirm that alpha is off, so that its VMs start"},
 )
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option("--powered-off", is_flag=True, help="With --yes: you have seen that NODE is off.")
+@click.option(
+    "--powered-off",
+    is_flag=True,
+    help="With --yes: confirm that you have checked that NODE is off.",
+)
 @takes_consent
 def confirm_fencing(session: Session, given: ChangeOptions, node: str, powered_off: bool) -> int:
-    """Tell Pacemaker that NODE is powered off, after its fencing has failed.
+    """Tell Pacemaker that NODE is powered off, after fencing it has failed.
 
-    Pacemaker then starts the VMs of NODE elsewhere. If NODE still runs, each of them runs twice and
-    destroys its disks: look at the machine first. Shows what would be started, and asks you to
-    type the node's name.
+    Check the machine first. Pacemaker will start the VMs of NODE on other nodes. If NODE is in fact
+    still running, each of these VMs will run twice and corrupt its disks.
+
+    vmferry shows what would be started, and asks you to type the node's name.
     """
     if given.yes and not powered_off:
         raise click.UsageError("first make sure that the machine is off, then add --powered-off")

@@ -16,14 +16,15 @@ from tui.cli.session import Session
 
 @click.command(
     cls=Command,
-    examples={"vmferry console web1": "Show what web1 writes, on whichever node it runs"},
+    examples={"vmferry console web1": "Open the console of web1, wherever it is running"},
 )
 @click.argument("vm", shell_complete=names_of("vms"))
 @takes_hosts
 def console(session: Session, vm: str) -> int:
     """Open the serial console of VM, and follow it through live migrations.
 
-    Nothing reaches the guest until you press t. Ctrl-G stops typing, and Esc closes the console.
+    The console is read-only until you press t. Ctrl-G makes it read-only again, and Esc then closes
+    it.
     """
     target = session.prepare(live_for="console")
     need_terminal("a console")

@@ -107,9 +107,9 @@ class DemoCommand(Command, click.Group):
     invoke_without_command=True,
     subcommand_metavar="[COMMAND]",
     examples={
-        "vmferry demo": "Four nodes and 24 VMs",
+        "vmferry demo": "Open the board with four nodes and 24 VMs",
         "vmferry demo --tour": "Watch a move, an evacuation and a node failure",
-        "vmferry demo --scenario node-loss": "A node dies, is fenced, and comes back",
+        "vmferry demo --scenario node-loss": "Watch a node fail, get fenced and come back",
         "vmferry demo --scenario night why web1": "Explain what happened to web1 last night",
     },
 )
@@ -127,7 +127,7 @@ class DemoCommand(Command, click.Group):
     default=24,
     show_default=True,
     metavar="N",
-    help="How many VMs run on it.",
+    help="How many VMs the cluster has.",
 )
 @click.option(
     "--seed",
@@ -135,7 +135,7 @@ class DemoCommand(Command, click.Group):
     default=1,
     show_default=True,
     metavar="S",
-    help="Number that determines the names and sizes.",
+    help="Random seed for the names and sizes.",
 )
 @click.option(
     "--speed",
@@ -149,9 +149,9 @@ class DemoCommand(Command, click.Group):
     "--scenario",
     type=click.Choice(sorted(SCENARIOS)),
     metavar="NAME",
-    help="What happens in the cluster; see below.",
+    help="The scenario to play. See the list below.",
 )
-@click.option("--tour", is_flag=True, help="Play a captioned tour, until any key takes over.")
+@click.option("--tour", is_flag=True, help="Play a guided tour. Press any key to take over.")
 @AT
 @takes_session
 @click.pass_context
@@ -166,10 +166,10 @@ def demo(
     tour: bool,
     at: str | None,
 ) -> int | None:
-    """Open the board on a simulated cluster, or run a COMMAND on it.
+    """Open the board on a simulated cluster, or run a COMMAND against that cluster.
 
-    Each run begins with a new cluster, and leaves nothing on this machine. On the board, a
-    node's menu can fail the node, and power it on again.
+    Each run starts with a new cluster, and leaves nothing behind on this machine. On the board, use
+    a node's menu to simulate a failure of the node, and to power it on again.
     """
     session = replace(session, is_demo=True)
     if tour:
@@ -180,11 +180,11 @@ def demo(
         ]
         if own or ctx.invoked_subcommand:
             other = f"--{own[0]}" if own else ctx.invoked_subcommand
-            raise click.UsageError(f"--tour has its own cluster and story: leave out {other}")
+            raise click.UsageError(f"--tour has its own cluster and scenario, so leave out {other}")
         scenario = "calm"
     if ctx.invoked_subcommand is not None:
         if at is not None:
-            raise click.UsageError(f"--at belongs to the board, not to {ctx.invoked_subcommand}")
+            raise click.UsageError(f"--at applies to the board, not to {ctx.invoked_subcommand}")
         watching = ctx.invoked_subcommand == "watch"
         name, ahead_s = (scenario, 0.0) if watching else (scenario or "calm", _UNFOLDED_S)
 

@@ -45,8 +45,8 @@ _WIDEST = max(len(state.value) for state in State)
 @click.command(
     cls=Command,
     examples={
-        "vmferry doctor alpha": "The whole cluster",
-        "vmferry doctor --vm web1": "All checks for one VM",
+        "vmferry doctor alpha": "Check the whole cluster",
+        "vmferry doctor --vm web1": "List all checks for one VM",
     },
 )
 @click.option(
@@ -55,13 +55,13 @@ _WIDEST = max(len(state.value) for state in State)
     shell_complete=names_of("vms"),
     help="Check this VM only, and list every check.",
 )
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @takes_hosts
 def doctor(session: Session, vm: str | None, as_json: bool) -> int:
-    """Check whether VMs can migrate live, and show how to fix what prevents it.
+    """Check whether VMs can migrate live, and show how to fix anything that prevents it.
 
-    Nothing is changed. Exit code 0: nothing is wrong, though there may be warnings. 1: something is
-    wrong; with --vm, this also means that a move would reboot the VM.
+    Nothing is changed. The exit code is 0 if nothing is wrong, even if there are warnings. It is 1
+    if something is wrong. With --vm, it is also 1 if a move would reboot the VM.
     """
     vm, report, name, mobility = run(_examine(session.connect(session.prepare()), vm))
     findings = report.findings if vm is None else report.of_vm(vm)
@@ -131,7 +131,7 @@ def _show_group(report: Report, alike: Sequence[Finding]) -> None:
     for line in lines:
         say(f"  {line.bullet}{line}", Tone.QUIET)
     if left_out:
-        say(f"  → and {left_out} more like these: --json has them all", Tone.QUIET)
+        say(f"  → and {left_out} more like these; --json lists them all", Tone.QUIET)
     say("")
 
 

@@ -42,24 +42,32 @@ from tui.cli.session import Session
     cls=Command,
     examples={
         "vmferry evacuate alpha --dry-run": "Show where each VM would go, and change nothing",
-        "vmferry evacuate alpha --yes": "Empty alpha; the last line warns if it has to stay up",
+        "vmferry evacuate alpha --yes": "Evacuate alpha; the last line warns if it must stay up",
     },
 )
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option("--standby", is_flag=True, help="Set standby at once instead of moving VM by VM.")
+@click.option(
+    "--standby",
+    is_flag=True,
+    help="Put the node into standby immediately, instead of moving the VMs one by one.",
+)
 @click.option(
     "--protect",
     is_flag=True,
-    help="Keep on-fail=block afterwards, so that no failed migration ever reboots the guest.",
+    help="Keep on-fail=block afterwards, so that a failed migration never reboots the guest.",
 )
 @click.option(
     "--at-once",
     type=click.IntRange(min=1),
     metavar="N",
     help="How many VMs with on-fail=block migrate in parallel. "
-    "Default: the cluster's migration-limit; without one 2, or up to 4 if the network is fast.",
+    "The default is the cluster's migration-limit. If that is not set, it is 2, or up to 4 on a "
+    "fast network.",
 )
-@takes_change_options(yes="Do not ask. VMs that cannot migrate live, or do not fit, stay.")
+@takes_change_options(
+    yes="Do not ask for confirmation. VMs that cannot migrate live, or do not fit elsewhere, "
+    "stay on the node."
+)
 def evacuate(
     session: Session,
     given: ChangeOptions,
@@ -68,15 +76,16 @@ def evacuate(
     protect: bool,
     at_once: int | None,
 ) -> int:
-    """Move all VMs away from NODE, live where possible, and put it into standby.
+    """Move all VMs off NODE, live where possible, and put the node into standby.
 
-    Shows where each VM goes and which would be rebooted, and asks first. A VM that would be
-    rebooted, or that fits nowhere, stays unless you confirm it separately. If one stays, the node
-    is not in standby, and the exit code is 1. Only VMs with on-fail=block migrate in parallel,
-    since a timeout is more likely when they share the network. Ctrl-C detaches;
-    running migrations continue.
+    vmferry shows where each VM would go and which VMs would be rebooted, and asks for confirmation.
+    A VM that would be rebooted, or that fits on no other node, stays unless you confirm it
+    separately. If any VM stays, the node is not put into standby, and the exit code is 1.
 
-    Other tools call this drain, cordon or maintenance mode. `vmferry unstandby` ends it.
+    Only VMs with on-fail=block migrate in parallel, because migrations that share the network are
+    more likely to time out. Ctrl-C stops vmferry, but running migrations continue.
+
+    Other tools call this drain, cordon or maintenance mode. `vmferry unstandby` ends the standby.
     """
     way = EvacuationWay.STANDBY if standby else EvacuationWay.VM_BY_VM
     return invoke(session, given, "evacuate", partial(_evacuate, node, way, protect, at_once))
@@ -103,7 +112,7 @@ async def _evacuate(
         _document(shown.plan, way) | actions_document(shown) | eta_document(shown),
         replace(subject, words=partial(_standing_words, backend, node)),
         left_behind=lambda _: (
-            "interrupted: running migrations continue, but vmferry begins no other; "
+            "interrupted: running migrations continue, but no others will start; "
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
         require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal, way)),
@@ -178,7 +187,7 @@ def _advise_on_staying(vm: VM) -> str:
         return f"{vm.id} is blocked, see `vmferry {verb} {name}`"
     if state := immovable_text(vm):
         command = f"maintenance {name} --end" if vm.maintenance else f"manage {name}"
-        return f"{vm.id} is {state} until `vmferry {command}`"
+        return f"{vm.id} is {state} until you run `vmferry {command}`"
     if vm.failed:
         return f"{vm.id} has failed, see `vmferry why {name}`"
     return f"fix what `vmferry doctor --vm {name}` finds"
@@ -227,6 +236,6 @@ def _document(plan: EvacuationPlan, way: EvacuationWay) -> dict[str, object]:
 def _standing_words(backend: Backend, node: str) -> str:
     cluster = backend.cluster
     if cluster.stale_pacemaker() is not None:
-        return f"the state of {node} is not known"
+        return f"the state of {node} is unknown"
     still = ", ".join(vm.id for vm in list_vms_on(cluster, node))
     return f"still on {node}: {still}" if still else f"nothing is left on {node}"

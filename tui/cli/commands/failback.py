@@ -31,16 +31,18 @@ from tui.cli.session import Session
     cls=Command,
     examples={
         "vmferry failback alpha --dry-run": "Show which VMs would return to alpha",
-        "vmferry failback alpha": "Move them back; asks first",
+        "vmferry failback alpha": "Move them back, after confirmation",
     },
 )
 @click.argument("node", shell_complete=names_of("nodes"))
 @takes_change_options()
 def failback(session: Session, given: ChangeOptions, node: str) -> int:
-    """Move the VMs back that ran on NODE before it failed or was evacuated.
+    """Move VMs back to NODE if they were running there before it failed or was evacuated.
 
-    Shows the plan and asks first. A VM that cannot migrate live, or does not fit, stays.
-    The VMs are found in Pacemaker's records, so it does not matter who has emptied NODE.
+    vmferry finds these VMs in Pacemaker's history, so it does not matter who evacuated NODE. A VM
+    that cannot migrate live, or does not fit on NODE, stays where it is.
+
+    vmferry shows the plan and asks for confirmation.
     """
     return invoke(session, given, "failback", partial(_failback, node))
 
@@ -52,7 +54,7 @@ async def _failback(node: str, cli: Invocation) -> None:
         raise Refused(f"{node} is {node_state_text(known.state)}", fix=_advise_on_state(known))
     former = await find_former_vms(cli.context, node)
     if pending := list_pending(cli.context, former):
-        cli.printer.print_text(f"waiting until Pacemaker is done with {some_of(pending)}")
+        cli.printer.print_text(f"waiting for Pacemaker to finish with {some_of(pending)}")
     former = await wait_for_failover(cli.context, former)
     subject = node_subject(cli.backend, node, former.away)
     try:

@@ -21,18 +21,21 @@ from tui.cli.session import Session
     "fence-test",
     cls=Command,
     examples={
-        "vmferry evacuate alpha && vmferry fence-test alpha": "Empty alpha, then cut its power",
+        "vmferry evacuate alpha && vmferry fence-test alpha": "Evacuate alpha, then cut its power",
     },
 )
 @click.argument("node", shell_complete=names_of("nodes"))
-@takes_change_options(yes="Do not ask.")
+@takes_change_options(yes="Do not ask for confirmation.")
 def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
-    """Have the cluster fence NODE, and check by its boot id that it has really lost power.
+    """Have the cluster fence NODE, and check its boot ID to verify that it really lost power.
 
-    NODE has to be empty and in standby. Refused while a guest runs there, or if the others would
-    have no quorum without it. Afterwards NODE is still in standby. `vmferry audit` shows when
-    each node was last fenced. Run the test from another machine: on NODE itself, vmferry ends with
-    the power cut and cannot check the result.
+    NODE must be empty and in standby, and it is still in standby afterwards. The test is refused if
+    a guest is running there, or if the other nodes would lose quorum without NODE.
+
+    Run the test from another machine. If you run it on NODE itself, the power cut kills vmferry
+    before it can check the result.
+
+    `vmferry audit` shows when each node was last fenced.
     """
     return invoke(session, given, "fence-test", partial(_test, node))
 
@@ -40,7 +43,7 @@ def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
 async def _test(node: str, cli: Invocation) -> None:
     require_node(cli.backend.cluster, node)
     await cli.prepare()
-    say(f"checking whether {node} may lose its power", err=True)
+    say(f"checking whether it is safe to cut the power to {node}", err=True)
     proposal, subject = await propose_fence_test(cli.context, node), node_subject(cli.backend, node)
-    message = f"interrupted: nothing is proven. `vmferry status` shows whether {node} is back"
+    message = f"interrupted: the test has no result. `vmferry status` shows whether {node} is back"
     await cli.offer(proposal, {"node": node}, subject, left_behind=lambda _: message)

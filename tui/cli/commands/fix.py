@@ -29,26 +29,27 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry fix web1 --dry-run": "Show what web1 lacks",
-        "vmferry fix web1": "Set it; asks first",
+        "vmferry fix web1 --dry-run": "Show which settings web1 is missing",
+        "vmferry fix web1": "Add them, after confirmation",
     },
 )
 @VMS
 @click.option(
     "--as-running",
     is_flag=True,
-    help="Add all that the config file lacks of the guest, even if that undoes an edit.",
+    help="Add everything that the running guest has but its config file lacks, even if that undoes "
+    "an edit to the file.",
 )
 @takes_harmless_options
 def fix(session: Session, given: ChangeOptions, vm: str, *, as_running: bool) -> int:
-    """Set what VM lacks in the cluster's configuration to migrate live.
+    """Add the settings that VM needs for live migration to the cluster configuration.
 
-    That is allow-migrate, a transport that is seen to work, timeouts, and constraints on its
-    storage. Nothing is restarted, and undo takes it back.
+    These are allow-migrate, a transport that is known to work, timeouts, and constraints on the
+    VM's storage. Nothing is restarted, and `vmferry undo` reverts the change.
 
-    If the guest has got disks or devices while it ran, fix also adds them to its config file on all
-    nodes. It shows the difference, keeps the old file, and undoes no edit. Other work on the nodes
-    is only named.
+    If disks or devices were added to the running guest, the command also adds them to the VM's
+    config file on all nodes. It shows the diff, keeps the old file, and does not undo any edits to
+    that file. Any other work that the nodes need is listed, but not done.
     """
     return invoke_with_list(session, given, "fix", vm, partial(_fix, as_running=as_running))
 
@@ -74,13 +75,13 @@ async def _fix_several(vms: Sequence[str], cli: Invocation, *, as_running: bool)
     plans = {part.name: part.plan for part in proposal.plan}
     fixed = {vm for vm, plan in plans.items() if not plan.has_obstacle}
     unfit = [vm for vm in vms if vm not in needless and vm not in fixed]
-    obstacle = f"{some_of(unfit)} cannot be made fit yet" if unfit else None
+    obstacle = f"{some_of(unfit)} cannot be made ready for live migration yet" if unfit else None
     if not plans:
         proposal = replace(proposal, refusal=obstacle)
 
     def require_fit() -> None:
         if obstacle:
-            raise WorkflowFailed(obstacle, fix="the plan says why")
+            raise WorkflowFailed(obstacle, fix="see the plan for the reason")
 
     document = {
         "vm": None,
@@ -100,14 +101,14 @@ async def _fix_one(vm: str, cli: Invocation, *, as_running: bool) -> None:
             cli.printer.print_text(remark.text)
         text = f"the configuration of {vm} needs no fix"
         if plan.update.kept:
-            text += ", if its file differs from the guest on purpose"
+            text += ", provided that its file is meant to differ from the running guest"
         cli.report_needless(subject, text)
         return
 
     def require_fit() -> None:
         if plan.has_obstacle:
             raise WorkflowFailed(
-                f"{vm} is not fit yet",
+                f"{vm} is not ready for live migration yet",
                 fix=f"resolve the problems above, then rerun `vmferry fix {vm}`",
             )
 

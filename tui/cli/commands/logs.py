@@ -40,12 +40,15 @@ _LEVELS = [level.word for level in Level]
     cls=TimedCommand,
     examples={
         "vmferry logs --host alpha --follow": "Follow the logs of all nodes in alpha's cluster",
-        "vmferry logs bravo --vm web1 --since 02:10 --until 02:20": "What bravo logged about a VM",
+        "vmferry logs bravo --vm web1 --since 02:10 --until 02:20": "Show bravo's lines about web1",
     },
 )
 @click.argument("nodes", metavar="[NODE]...", nargs=-1, shell_complete=names_of("nodes"))
 @click.option(
-    "--vm", metavar="VM", shell_complete=names_of("vms"), help="Only lines that name this VM."
+    "--vm",
+    metavar="VM",
+    shell_complete=names_of("vms"),
+    help="Show only lines that mention this VM.",
 )
 @click.option(
     *("--since", "began"),
@@ -59,16 +62,18 @@ _LEVELS = [level.word for level in Level]
     "--source",
     type=click.Choice([each.value for each in Source]),
     multiple=True,
-    help="Only this log. Repeatable.",
+    help="Show only this log. Can be repeated.",
 )
 @click.option(
     "--level",
     type=click.Choice(_LEVELS),
     default=Level.NOTICE.word,
-    help="Only lines of this level and more serious ones. The default is notice.",
+    help="Show only lines of this severity or higher. The default is notice.",
 )
-@click.option("--grep", metavar="TEXT", default="", help="Only lines with these words.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")
+@click.option(
+    "--grep", metavar="TEXT", default="", help="Show only lines that contain these words."
+)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, one object per line.")
 @takes_session
 def logs(
     session: Session,
@@ -83,11 +88,12 @@ def logs(
     as_json: bool,
 ) -> int:
     """Show the logs of Pacemaker, corosync, libvirt, QEMU, the kernel and the storage daemons from
-    all nodes, or the NODEs given.
+    all nodes, or from the given NODEs.
 
-    The lines are sorted by time, even if the nodes' clocks differ. What is missing is named on
-    stderr. Without --host or a
-    configured cluster, vmferry connects to the first NODE that answers.
+    The lines are sorted by time, even if the nodes' clocks differ. Missing logs are reported on
+    stderr.
+
+    Without --host or a configured cluster, vmferry connects to the first NODE that responds.
     """
     now = time.time()
     if follow and ended is not None:

@@ -24,19 +24,22 @@ _KINDS = {
 @click.command(
     cls=Command,
     examples={
-        "vmferry maintenance web1": "Pacemaker leaves web1 alone",
-        "vmferry maintenance alpha --end": "Pacemaker monitors alpha again",
-        "vmferry maintenance cluster": "Pacemaker leaves everything alone",
+        "vmferry maintenance web1": "Have Pacemaker leave web1 alone",
+        "vmferry maintenance alpha --end": "Have Pacemaker monitor alpha again",
+        "vmferry maintenance cluster": "Have Pacemaker leave everything alone",
     },
 )
 @click.argument("name", metavar="NAME[,NAME...]", shell_complete=lists_of_vms("nodes"))
 @click.option("--end", is_flag=True, help="End maintenance mode.")
 @takes_consent
 def maintenance(session: Session, given: ChangeOptions, name: str, end: bool) -> int:
-    """Put NAME into maintenance mode: a VM, another resource, a node, or the whole `cluster`.
+    """Put NAME into maintenance mode. NAME is a VM, another resource, a node, or the word `cluster`
+    for the whole cluster.
 
-    Pacemaker then neither monitors, starts, stops nor moves what runs there, and all guests keep
-    running. To empty a node, use `evacuate`. Shows what Pacemaker would do, and asks first.
+    Pacemaker then does not monitor, start, stop or move the affected resources. All guests keep
+    running. To move the VMs off a node, use `vmferry evacuate` instead.
+
+    vmferry shows what Pacemaker would do, and asks for confirmation.
     """
 
     def choose(cluster: Cluster, name: str) -> Change | str:

@@ -8,9 +8,9 @@ from tui.cli.runner.change import vm_command
 manage = vm_command(
     "manage",
     ChangeKind.MANAGE,
-    """Undo `unmanage`: Pacemaker starts, stops and moves VM again.
+    """Let Pacemaker start, stop and move VM again. This reverses `vmferry unmanage`.
 
-    Shows what Pacemaker would do at once, and asks first.
+    vmferry shows what Pacemaker would do immediately, and asks for confirmation.
     """,
     {"vmferry manage web1": "Let Pacemaker manage web1 again"},
 )

@@ -28,10 +28,12 @@ from tui.cli.session import Session
 PROTECT = click.option(
     "--protect",
     is_flag=True,
-    help="Keep on-fail=block afterwards, so that no failed migration ever reboots the guest.",
+    help="Keep on-fail=block afterwards, so that a failed migration never reboots the guest.",
 )
 KEEP = click.option(
-    "--keep", is_flag=True, help="Keep the constraint of the move, so that VM prefers NODE."
+    "--keep",
+    is_flag=True,
+    help="Keep the location constraint after the move, so that VM prefers NODE.",
 )
 _SEVERAL = "separate several VMs with commas"
 
@@ -40,7 +42,7 @@ _SEVERAL = "separate several VMs with commas"
     cls=Command,
     examples={
         "vmferry migrate web1 bravo --dry-run": "Show the plan, and change nothing",
-        "vmferry migrate web1 bravo": "Move web1 to bravo; asks first",
+        "vmferry migrate web1 bravo": "Move web1 to bravo, after confirmation",
     },
 )
 @VMS
@@ -53,7 +55,8 @@ def migrate(
 ) -> int:
     """Move VM to NODE, and wait until it has arrived.
 
-    Shows the plan and asks first. Ctrl-C detaches; running migrations continue.
+    vmferry shows the plan and asks for confirmation. Ctrl-C stops vmferry, but running migrations
+    continue.
     """
     if session.is_demo and session.options.hosts:
         raise Unknown("the demo takes no HOST", fix=_SEVERAL)
@@ -67,7 +70,7 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     named = [await identify_vm(backend, each) for each in listed.named]
     vms = list(dict.fromkeys([*named, *listed.members]))
     if backend.cluster.node(node) is None and backend.cluster.vm(node) is not None:
-        raise Unknown(f"no node {node!r} in this cluster: that is a VM", fix=_SEVERAL)
+        raise Unknown(f"{node!r} is a VM, not a node", fix=_SEVERAL)
     await cli.prepare()
     subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
     if vms[1:] or listed.tagged:
@@ -75,7 +78,7 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     # A tag often includes VMs that are switched off. They must not keep the others from moving.
     if off := [vm for vm in vms if vm not in named and _is_switched_off(backend.cluster, vm)]:
         require_node(backend.cluster, node)
-        cli.printer.print_text(f"leaving out {all_of(off)} (shut down)")
+        cli.printer.print_text(f"skipping {all_of(off)} (shut down)")
         vms = [vm for vm in vms if vm not in off]
     if not vms:
         cli.report_needless(subject, "none of these VMs is running")
@@ -135,9 +138,9 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
     if stage is Stage.MOVING:
         return (
             f"detached while the move of {vm} was being sent: `vmferry status` shows whether it "
-            f"moves. When it has ended, {rest}"
+            f"is moving. When the move has ended, {rest}"
         )
     return (
         f"detached: Pacemaker continues to move {vm} to {node}, unsupervised. If the migration "
-        f"fails, a protected VM stays blocked. When it has ended, open the board or {rest}"
+        f"fails, a protected VM stays blocked. When the move has ended, open the board or {rest}"
     )

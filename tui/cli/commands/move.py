@@ -28,8 +28,8 @@ def _require_vms(
 @click.command(
     cls=Command,
     examples={
-        "vmferry move web1 bravo": "Move web1 to bravo; asks first",
-        "vmferry move web1,dns1 bravo --host alpha": "Move both, in the cluster of alpha",
+        "vmferry move web1 bravo": "Move web1 to bravo, after confirmation",
+        "vmferry move web1,dns1 bravo --host alpha": "Move both VMs, in alpha's cluster",
         "vmferry move tag:web bravo --dry-run": "Show what moving all VMs with that tag would do",
     },
 )
@@ -48,9 +48,11 @@ def move(
     protect: bool,
     keep: bool,
 ) -> int:
-    """Move each VM to NODE, and wait until all have arrived.
+    """Move each VM to NODE, and wait until all of them have arrived.
 
-    Shows the plan and asks first. Name the cluster with --host or -c. Ctrl-C detaches; running
-    migrations continue.
+    vmferry shows the plan and asks for confirmation. Ctrl-C stops vmferry, but running migrations
+    continue.
+
+    Use --host or -c to select the cluster.
     """
     return invoke(session, given, "move", partial(move_vms, vms, node, MoveOptions(protect, keep)))

@@ -18,22 +18,30 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry prefer web1 bravo --for 2h": "web1 runs on bravo for two hours, if it can",
+        "vmferry prefer web1 bravo --for 2h": "Keep web1 on bravo for two hours, if possible",
         "vmferry prefer web1 bravo --lift": "Let Pacemaker place web1 freely again",
     },
 )
 @VMS
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option("--for", "lifetime", metavar="TIME", help="How long, such as 90m, 2h or 1d.")
+@click.option(
+    "--for",
+    "lifetime",
+    metavar="TIME",
+    help="How long the preference lasts, such as 90m, 2h or 1d.",
+)
 @click.option("--lift", is_flag=True, help="Remove the preference.")
 @takes_consent
 def prefer(
     session: Session, given: ChangeOptions, vm: str, node: str, lifetime: str | None, lift: bool
 ) -> int:
-    """Make VM prefer NODE. If it runs elsewhere, Pacemaker moves it at once, live where possible.
+    """Make VM prefer NODE. If the VM is running elsewhere, Pacemaker moves it immediately, live
+    where possible.
 
-    If NODE fails, VM is started elsewhere, and returns when NODE is back. Shows what Pacemaker
-    would do, and asks first. Without --for, the preference holds until --lift removes it.
+    If NODE fails, the VM is started on another node, and returns when NODE is back. Without --for,
+    the preference stays until you remove it with --lift.
+
+    vmferry shows what Pacemaker would do, and asks for confirmation.
     """
     kind = ChangeKind.LIFT_PREFERENCE if lift else ChangeKind.PREFER
     limit = duration_s(lifetime) if lifetime is not None else None

@@ -22,18 +22,19 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry preview web1 bravo": "Whether web1 would move to bravo without a reboot",
+        "vmferry preview web1 bravo": "Show whether web1 would move without a reboot",
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @VERBOSE
 @takes_hosts
 def preview(session: Session, vm: str, node: str, as_json: bool, verbose: bool) -> int:
     """Show what moving VM to NODE would do. Nothing is changed.
 
-    The cluster's own scheduler predicts it, and the doctor checks whether the migration can work.
+    The cluster's own scheduler predicts the result, and the checks of `vmferry doctor` show whether
+    the migration can work.
     """
     target = session.prepare()
     context = Context(session.connect(target), Journal.default(), policy=target.policy)

@@ -8,10 +8,11 @@ from tui.cli.runner.change import vm_command
 refresh = vm_command(
     "refresh",
     ChangeKind.REFRESH,
-    """Have Pacemaker forget the operation history and the failures of VM, or of another resource,
-    and probe it on all nodes.
+    """Clear the operation history and the failures of VM, or of another resource, and have
+    Pacemaker probe it on all nodes.
 
-    A VM is put into maintenance mode for this, so its guest is not restarted. Asks first.
+    A VM is put into maintenance mode during the refresh, so that its guest is not restarted.
+    vmferry asks for confirmation first.
     """,
     {"vmferry refresh web1": "Let Pacemaker find web1 after it was migrated with virsh"},
 )

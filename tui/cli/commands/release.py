@@ -22,16 +22,17 @@ from tui.cli.session import Session
 @click.command(
     cls=Command,
     examples={
-        "vmferry release web1 --dry-run": "Show what depends on web1, and what would go",
-        "vmferry release web1": "Leave web1 to libvirt; asks first",
+        "vmferry release web1 --dry-run": "Show what depends on web1, and what would be deleted",
+        "vmferry release web1": "Hand web1 over to libvirt, after confirmation",
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))
 @takes_harmless_options
 def release(session: Session, given: ChangeOptions, vm: str) -> int:
-    """Delete the resource of VM and its constraints, and let its guest run on.
+    """Delete the Pacemaker resource of VM and its constraints, but keep its guest running.
 
-    libvirt on its node keeps it as a defined domain. Names what depends on it, and asks first.
+    The domain stays defined in libvirt on its node. vmferry lists what depends on the VM, and asks
+    for confirmation.
     """
     return invoke(session, given, "release", partial(_release, vm))
 

@@ -47,8 +47,8 @@ MOST_EXPLANATIONS = 5
 @click.command(
     cls=Command,
     examples={
-        "vmferry report incident.md --since -3h": "The last three hours, for a ticket",
-        "vmferry report --archive incident.tar.gz": "For somebody who has no login",
+        "vmferry report incident.md --since -3h": "Report on the last three hours",
+        "vmferry report --archive incident.tar.gz": "Write an archive for someone without a login",
     },
 )
 @click.argument("file", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
@@ -57,14 +57,15 @@ MOST_EXPLANATIONS = 5
 @click.option("--archive", is_flag=True, help="Write a tar archive that vmferry can open.")
 @takes_hosts
 def report(session: Session, file: Path, since: str, archive: bool) -> int:
-    """Write a report to FILE, in Markdown. With `-` it goes to standard output.
+    """Write a Markdown report to FILE. If FILE is `-`, the report goes to standard output.
 
-    It lists what is wrong now, nodes and VMs, what happened and why, the findings of the doctor,
-    and the commands that vmferry sent. Passwords are left out of it. Nothing is changed on the
-    cluster, and an existing FILE is not overwritten.
+    The report lists the current problems, the nodes and VMs, what happened and why, the findings of
+    `vmferry doctor`, and the commands that vmferry sent. Passwords are left out of the report.
+    Nothing is changed on the cluster, and an existing FILE is not overwritten.
 
-    With --archive, FILE also gets the CIB, the scheduler's inputs, the fencing history and the log
-    lines that `why` needs. It can then be named in place of a HOST.
+    With --archive, FILE also contains the CIB, the scheduler's input files, the fencing history,
+    and the log lines that `vmferry why` needs. You can then give the archive to vmferry in place of
+    a HOST.
     """
     target = session.prepare(live_for="report --archive" if archive else None)
     began = parse_time(since, current_time())
@@ -83,7 +84,7 @@ def report(session: Session, file: Path, since: str, archive: bool) -> int:
             out.flush()
         except OSError as error:
             raise BadConfiguration(f"{file} cannot be written: {error.strerror}") from error
-    say(f"written: {file}")
+    say(f"wrote {file}")
     return 0
 
 
@@ -93,7 +94,7 @@ def _created(file: Path) -> Iterator[BinaryIO]:
     try:
         out = open(file, "xb", opener=_private)  # noqa: SIM115
     except FileExistsError as error:
-        raise BadConfiguration(f"{file} exists", fix="name a new file") from error
+        raise BadConfiguration(f"{file} already exists", fix="choose another name") from error
     except OSError as error:
         raise BadConfiguration(f"{file} cannot be written: {error.strerror}") from error
     try:
@@ -118,8 +119,8 @@ async def _pack(backend: Backend, began: float, suffix: str) -> bytes:
     async with backend:
         record = backend.record if isinstance(backend, HasHistory) else None
         if not isinstance(record, NodeHistory):
-            what = "the demo has no Pacemaker whose records could be put into an archive"
-            raise Refused(what, fix="leave out --archive to get the Markdown")
+            what = "the demo has no real Pacemaker, so there are no files to archive"
+            raise Refused(what, fix="leave out --archive to get a Markdown report")
         writer = ArchiveWriter(record)
         data = await writer.pack(await _gather(backend, began), began, suffix)
     for each in writer.missing:

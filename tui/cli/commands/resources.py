@@ -30,16 +30,17 @@ _TONES = {
     cls=Command,
     examples={
         "vmferry resources alpha": "Print groups, clones, VMs and fence devices as a tree",
-        "vmferry resources --json | jq '.options'": "The cluster options that were changed",
+        "vmferry resources --json | jq '.options'": "List the cluster options that were changed",
     },
 )
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @takes_hosts
 def resources(session: Session, as_json: bool) -> int:
-    """Print all resources as a tree: groups, clones, bundles and VMs, with their state, nodes,
-    failures, and what they depend on.
+    """Print all resources as a tree of groups, clones, bundles and VMs. Each is shown with its
+    state, nodes, failures and dependencies.
 
-    Then lists past fencing, and the cluster options that are not at their default.
+    The tree is followed by the fencing history, and by the cluster options that differ from their
+    defaults.
     """
     cluster, settings = run(_query(session.connect(session.prepare())))
     tree = resource_tree(cluster, settings)
@@ -91,7 +92,7 @@ def _show_fencing(cluster: Cluster) -> None:
 def _show_options(settings: ResourceSettings) -> None:
     if settings.options:
         say("")
-        say("Cluster options that are not at their default", Tone.QUIET)
+        say("Cluster options that differ from their defaults", Tone.QUIET)
     for option in settings.options:
         default = f" (default {option.default})" if option.default is not None else ""
         say(f"{option.name}={option.value}{default}: {option.meaning}")

@@ -10,8 +10,10 @@ restart = vm_command(
     ChangeKind.RESTART,
     """Shut VM down, and start it again. This reboots its guest.
 
-    Shows which other guests would be stopped because they depend on it, and asks first. VM may
-    also be another resource, a group or a clone.
+    VM can also be another resource, a group or a clone.
+
+    vmferry shows which other guests would be stopped because they depend on VM, and asks for
+    confirmation.
     """,
     {"vmferry restart web1 --dry-run": "Show which other VMs would be stopped"},
 )

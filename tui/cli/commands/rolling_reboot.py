@@ -85,8 +85,8 @@ class _RebootOptions(Struct, frozen=True):
         "vmferry rolling-reboot bravo charlie": "Reboot two nodes, the DC last",
         "vmferry rolling-reboot --update 'dnf -y upgrade'": "Update each node once it is empty",
         "vmferry rolling-reboot --outdated": "Reboot the nodes that have a new kernel or QEMU",
-        "vmferry rolling-reboot --restart db1 --yes": "Accept that db1 cannot migrate live",
-        "vmferry rolling-reboot --no-reboot": "Empty each node in turn, and wait for manual work",
+        "vmferry rolling-reboot --restart db1 --yes": "Restart db1 if it cannot migrate live",
+        "vmferry rolling-reboot --no-reboot": "Evacuate each node, and pause for manual work",
         "vmferry rolling-reboot --continue": "Continue after a pause or a failure",
     },
 )
@@ -94,13 +94,13 @@ class _RebootOptions(Struct, frozen=True):
 @click.option(
     "--outdated",
     is_flag=True,
-    help="Only nodes where the installed kernel or QEMU is newer than the running one.",
+    help="Reboot only the nodes where the installed kernel or QEMU is newer than the running one.",
 )
 @click.option(
     "--update",
     metavar="COMMAND",
-    help="Runs in sh on each empty node, as root and without input. If it fails, the node is not "
-    "rebooted. Default: `update` of the configuration.",
+    help="Run COMMAND on each evacuated node, in sh, as root and without input. If it fails, the "
+    "node is not rebooted. The default is `update` in the configuration file.",
 )
 @click.option("--no-update", is_flag=True, help="Do not run the configured update command.")
 @click.option(
@@ -109,9 +109,9 @@ class _RebootOptions(Struct, frozen=True):
     default="reboot",
     show_default=True,
     metavar="COMMAND",
-    help="Runs on each node, as root, to reboot it.",
+    help="The command that reboots a node. It runs as root.",
 )
-@click.option("--no-reboot", is_flag=True, help="Do not reboot: pause for manual work.")
+@click.option("--no-reboot", is_flag=True, help="Pause for manual work instead of rebooting.")
 @click.option(
     "--pause",
     type=click.Choice(list(_PAUSES)),
@@ -123,38 +123,38 @@ class _RebootOptions(Struct, frozen=True):
     multiple=True,
     metavar=SEVERAL,
     shell_complete=lists_of_vms(),
-    help="If VM cannot migrate live: restart it elsewhere, and again when it returns. "
-    "If no other node can run it, it is off until its node is back.",
+    help="If VM cannot migrate live, restart it on another node, and restart it again to move it "
+    "back. If no other node can run it, it stays off until its node is back.",
 )
 @click.option(
     "--shut-down",
     multiple=True,
     metavar=SEVERAL,
     shell_complete=lists_of_vms(),
-    help="If VM cannot migrate live: shut it down until its node is back.",
+    help="If VM cannot migrate live, shut it down until its node is back.",
 )
 @click.option(
     "--protect",
     is_flag=True,
     help="Set on-fail=block for each migration, even if the configuration file turns that default "
-    "off. It is not kept afterwards.",
+    "off. The setting is not kept afterwards.",
 )
-@click.option(
-    "--allow-reboot", is_flag=True, help="The same as --restart for each VM that needs it."
-)
+@click.option("--allow-reboot", is_flag=True, help="Apply --restart to every VM that needs it.")
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")
 @click.option(
-    "--skip-update", is_flag=True, help="With --continue: do not repeat the update that has failed."
+    "--skip-update", is_flag=True, help="With --continue: do not retry the update that failed."
 )
-@click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
+@click.option(
+    "--end", is_flag=True, help="Give up after a failure, and leave the nodes as they are."
+)
 @click.option("--start", is_flag=True, help="With --end: start the VMs that were shut down.")
-@click.option("--yes", is_flag=True, help="Do not ask.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @ALLOW_OVERFILL
 @ALLOW_STATE_LOSS
 @ALLOW_UNCHECKED
 @VERBOSE
 @DRY_RUN
-@click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, one object per line.")
 @takes_session
 def rolling_reboot(
     session: Session,
@@ -181,24 +181,29 @@ def rolling_reboot(
     dry_run: bool,
     as_json: bool,
 ) -> int:
-    """Reboot the NODEs given, or all nodes, one after the other, the DC last.
+    """Reboot the given NODEs, or all nodes, one at a time. The DC is rebooted last.
 
-    Each node is evacuated, put into standby and rebooted. A new boot id proves that it was
-    rebooted; then its VMs return. Fencing and high availability stay on. A node with a VM that
-    cannot migrate live is left out, unless --restart or --shut-down names that VM.
+    Each node is evacuated, put into standby and rebooted. Once a new boot ID proves that the node
+    has rebooted, its VMs move back. Fencing and high availability stay enabled. If a node has a VM
+    that cannot migrate live, the node is skipped, unless you name that VM with --restart or
+    --shut-down.
 
-    With --update, each empty node is updated first. An update keeps running if vmferry ends, and
-    --continue follows it again.
+    With --update, each node is updated after it has been evacuated. The update keeps running if
+    vmferry exits, and --continue reattaches to it.
 
-    Before each node, audit and doctor run again. If anything goes wrong, the rolling reboot stops
-    there and leaves everything as it is. --continue resumes it, even after a lost connection.
+    The checks of `vmferry audit` and `vmferry doctor` run again before each node. If anything goes
+    wrong, the rolling reboot stops there and leaves everything as it is. Use --continue to resume
+    it, even after a lost connection.
 
-    If vmferry runs on one of the nodes, that node comes last, after the DC. Its reboot ends
-    vmferry: run --continue there once it is back.
+    If vmferry is running on one of the nodes, that node is rebooted last, after the DC. This ends
+    vmferry, so run --continue on that node once it is back.
     """
     others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect, no_update)
     if (go_on or end) and any(others):
-        raise click.UsageError("--continue and --end take no NODE, and none of the other options")
+        raise click.UsageError(
+            "--continue and --end cannot be combined with a NODE, --outdated, --pause, "
+            "--no-reboot, --restart, --shut-down, --protect or --no-update"
+        )
     if start and not end:
         raise click.UsageError("--start needs --end")
     if skip_update and (end or not go_on):
@@ -206,7 +211,7 @@ def rolling_reboot(
     if update is not None and (no_update or end):
         raise click.UsageError("--update cannot be combined with --no-update or --end")
     if update is not None and not update.strip():
-        raise click.UsageError("--update needs a command; to run none, use --no-update")
+        raise click.UsageError("--update needs a command; to skip the update, use --no-update")
     words = () if no_reboot else _words(command)
     given = ChangeOptions(
         yes,
@@ -236,7 +241,7 @@ def _words(command: str) -> tuple[str, ...]:
     except ValueError as error:
         raise click.UsageError(f"--reboot: {error}") from None
     if not words:
-        raise click.UsageError("--reboot needs a command; to reboot nothing, use --no-reboot")
+        raise click.UsageError("--reboot needs a command; to skip the reboot, use --no-reboot")
     return words
 
 
@@ -244,7 +249,7 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
     backend, journal, given = cli.backend, cli.context.journal, cli.given
     if find_unfinished_reboot(journal, backend.cluster) is not None:
         raise Refused(
-            "an earlier rolling reboot has not ended",
+            "an earlier rolling reboot is unfinished",
             fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         )
     restarted, shut_down = read_list(cli, requested.restarted), read_list(cli, requested.shut_down)
@@ -283,7 +288,7 @@ def _list_choices(plan: RollingRebootPlan) -> Iterator[Remark]:
     if movable := [vm for vm in undecided if vm not in plan.stranded]:
         vm = "VM" if movable[1:] else shlex.quote(movable[0])
         each = f" for each of {', '.join(movable)}" if movable[1:] else ""
-        yield Remark(f"decide with --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
+        yield Remark(f"choose --restart {vm} or --shut-down {vm}{each}", Level.CAUTION)
     if plan.stranded:
         option = shlex.join(("--shut-down", ",".join(plan.stranded)))
         stops = f"{option} stops {all_of(plan.stranded)} for the reboot"
@@ -335,7 +340,7 @@ async def _decided(requested: _RebootOptions, plan: RollingRebootPlan) -> _Reboo
                     f"{vm} cannot migrate live. r: restart it elsewhere, and again when it returns;"
                 )
             given = await ask(
-                f"{question} s: shut it down until {node} is back; Enter: leave {node} out: "
+                f"{question} s: shut it down until {node} is back; Enter: skip {node}: "
             )
             if given.lower() == "r" and can_restart:
                 requested = replace(requested, restarted=(*requested.restarted, vm))
@@ -400,7 +405,7 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
         fix = None
         if stays:
             clauses.append(f"{all_of(describe_stays(stays))} did not return")
-            fix = "`vmferry failback NODE` moves a node's VMs back once they can"
+            fix = "`vmferry failback NODE` moves a node's VMs back once that is possible"
         raise WorkflowFailed("; ".join(clauses), fix=fix)
 
     document = plan_document(plan) | eta_document(proposal)
@@ -441,6 +446,8 @@ def _subject(backend: Backend, journal: Journal, mark: str | None = None) -> Sub
 
     def words() -> str:
         due = [node.name for node in backend.cluster.nodes if node.rolling_reboot is not None]
-        return f"still to be rebooted: {', '.join(due)}" if due else "no node is marked any more"
+        return (
+            f"still to be rebooted: {', '.join(due)}" if due else "no node is waiting for a reboot"
+        )
 
     return Subject({}, state, words)

@@ -34,19 +34,21 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
     "shutdown-cluster",
     cls=Command,
     examples={
-        "vmferry shutdown-cluster --dry-run": "Show what would stop, and what is in the way",
-        "vmferry shutdown-cluster --within 5m --yes": "Power everything off, as from a UPS",
+        "vmferry shutdown-cluster --dry-run": "Show what would stop, and any obstacles",
+        "vmferry shutdown-cluster --within 5m --yes": "Power everything off in 5 minutes, as for a "
+        "UPS",
     },
 )
 @click.option(
     "--until",
     type=click.Choice([each.name.lower() for each in Depth]),
-    help="The last thing to stop. The default is storage, or nodes with --within.",
+    help="How far the shutdown goes. The default is `storage`, or `nodes` with --within.",
 )
 @click.option(
     "--within",
     metavar="TIME",
-    help="Finish in this time, such as 5m, whatever is in the way. Forces off the last guests.",
+    help="Finish within TIME, such as 5m, despite any obstacles. Guests that do not shut down in "
+    "time are forced off.",
 )
 @click.option(
     "--poweroff-command",
@@ -54,17 +56,18 @@ _INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with 
     default=shlex.join(POWER_OFF),
     show_default=True,
     metavar="COMMAND",
-    help="Runs on each node, as root, to power it off.",
+    help="The command that powers off a node. It runs as root.",
 )
 @click.option(
     "--storage-prepared",
     is_flag=True,
-    help="Go on although the nodes serve storage such as Ceph, which you have prepared.",
+    help="Confirm that you have prepared the storage that the nodes serve, such as Ceph, for the "
+    "shutdown.",
 )
 # Only for packaging/vmferry-ups: its rehearsal, and the seconds since its first call.
 @click.option("--check-config", is_flag=True, hidden=True)
 @click.option("--elapsed", "elapsed_s", default=0, hidden=True)
-@takes_change_options(yes="Do not ask.", allow_reboot=None)
+@takes_change_options(yes="Do not ask for confirmation.", allow_reboot=None)
 def shutdown_cluster(
     session: Session,
     given: ChangeOptions,
@@ -75,19 +78,20 @@ def shutdown_cluster(
     check_config: bool,
     elapsed_s: int,
 ) -> int:
-    """Shut down all guests, then stop storage and all other resources. On request, also stop
-    Pacemaker and power the nodes off.
+    """Shut down all guests, then stop the storage and all other resources. Optionally, also stop
+    Pacemaker and power off the nodes.
 
-    The cluster remembers what ran where, for `vmferry start-cluster`. The shutdown ends early at a
-    guest that Pacemaker cannot stop, or at storage that needs steps of its own. It can be
-    interrupted and repeated.
+    The cluster records which VM ran where, for `vmferry start-cluster`. The shutdown stops early if
+    Pacemaker cannot stop a guest, or if the storage needs a shutdown procedure of its own. You can
+    interrupt the command and run it again.
 
-    With --within, nothing ends it early. It aborts migrations, shuts down the guests that Pacemaker
-    will not stop, and goes on past a silent node. Guests that still run when their time is up are
-    forced off. TIME counts from the confirmation, or with --yes from the start of the command.
+    With --within, the shutdown never stops early. vmferry aborts migrations, shuts down the guests
+    that Pacemaker will not stop, and continues even if a node is not responding. Guests that are
+    still running when their time is up are forced off. TIME counts from your confirmation, or from
+    the start of the command if you use --yes.
 
-    With --within, --dry-run exits with 4 if the guests would get less time than their stop timeouts
-    add up to, or if a node of the cluster is out of reach.
+    With both --within and --dry-run, the exit code is 4 if the guests would get less time than the
+    sum of their stop timeouts, or if a cluster node is unreachable.
     """
     try:
         words = tuple(shlex.split(command))

@@ -41,19 +41,20 @@ TONE = {
 @click.command(
     cls=TimedCommand,
     examples={
-        "vmferry since": "The last 12 hours",
-        "vmferry since 'yesterday 21:40' alpha --all": "Every event since yesterday evening",
+        "vmferry since": "Show the last 12 hours",
+        "vmferry since 'yesterday 21:40' alpha --all": "List every event since yesterday evening",
     },
 )
 @click.argument("time_", metavar="[TIME]", default=DEFAULT)
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout, in full.")
+@click.option("--json", "as_json", is_flag=True, help="Print all events as one JSON document.")
 @click.option("--all", "whole", is_flag=True, help="List all events in chronological order.")
 @takes_hosts
 def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
-    """List events since TIME from Pacemaker's own records, most serious first.
+    """List the events since TIME, most serious first. They come from Pacemaker's own history.
 
     TIME is written like 02:13, 'yesterday 21:40', -3h, or 2026-11-28T02:13. The default is -12h.
-    The exit code is 3 if no event was found and the records of the DC are out of reach.
+
+    The exit code is 3 if no event was found and the history on the DC could not be reached.
     """
     if names_file(time_) or not looks_like_time(time_):
         hosts = (time_, *session.options.hosts)
@@ -80,9 +81,9 @@ def _print_entries(entries: tuple[Entry, ...], *, whole: bool) -> None:
     for entry in chosen[:DIGEST_LINES]:
         _print_entry(entry)
     if len(chosen) > DIGEST_LINES:
-        say(f"… and {len(chosen) - DIGEST_LINES} more: --all", Tone.QUIET)
+        say(f"… and {len(chosen) - DIGEST_LINES} more; --all lists them", Tone.QUIET)
     if entries and not chosen:
-        say("only temporary settings of vmferry have changed; --all lists them", Tone.QUIET)
+        say("only vmferry's temporary settings have changed; --all lists them", Tone.QUIET)
 
 
 async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:

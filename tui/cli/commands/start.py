@@ -8,10 +8,10 @@ from tui.cli.runner.change import vm_command
 start = vm_command(
     "start",
     ChangeKind.START,
-    """Start VM or another resource, and wait until it runs.
+    """Start VM or another resource, and wait until it is running.
 
-    Removes the target role that keeps it stopped. Shows what else Pacemaker would do, and asks
-    first.
+    This removes the target-role that keeps it stopped. vmferry shows what else Pacemaker would do,
+    and asks for confirmation.
     """,
-    {"vmferry start staging": "Start staging where Pacemaker places it"},
+    {"vmferry start staging": "Start the VM staging wherever Pacemaker places it"},
 )

@@ -30,7 +30,7 @@ _INTERRUPTED = "interrupted: repeat the command to continue"
     cls=Command,
     examples={
         "vmferry start-cluster": "Wait for nodes and storage, then start the VMs",
-        "vmferry start-cluster --without charlie": "Start although charlie does not boot",
+        "vmferry start-cluster --without charlie": "Start even though charlie does not boot",
     },
 )
 @click.option(
@@ -53,13 +53,13 @@ _INTERRUPTED = "interrupted: repeat the command to continue"
     multiple=True,
     metavar="NAME",
     shell_complete=names_of("nodes"),
-    help="Do not wait for this node or resource. Pacemaker fences a missing node. Repeatable.",
+    help="Do not wait for this node or resource. Pacemaker fences a missing node. Can be repeated.",
 )
 @click.option(
     "--at-boot",
     is_flag=True,
-    help="For vmferry-start.service: start only after `shutdown-cluster --within`, ask nothing, "
-    "and go on without what is still missing after --wait.",
+    help="Used by vmferry-start.service. Start only after `shutdown-cluster --within`, do not ask "
+    "for confirmation, and continue without whatever is still missing after --wait.",
 )
 @takes_harmless_options
 def start_cluster(
@@ -70,13 +70,14 @@ def start_cluster(
     without: tuple[str, ...],
     at_boot: bool,
 ) -> int:
-    """Start the cluster after `vmferry shutdown-cluster`, whoever ran that.
+    """Start the cluster after `vmferry shutdown-cluster`, no matter who shut it down.
 
-    Waits until all nodes answer, and starts Pacemaker and the storage. Then it starts the VMs that
-    ran before, on the same nodes, a few at a time. It can be interrupted and repeated.
+    vmferry waits until all nodes respond, and starts Pacemaker and the storage. Then it starts the
+    VMs that were running before, on their original nodes, a few at a time. You can interrupt the
+    command and run it again.
 
-    A VM that has to start on another node stays stopped if that has too little free memory, unless
-    you add --allow-overfill.
+    If a VM must start on a different node, and that node has too little free memory, the VM stays
+    stopped unless you add --allow-overfill.
     """
     options = StartOptions(at_once, duration_s(wait), without, given.allow_overfill, at_boot)
     given = replace(given, yes=given.yes or at_boot)

@@ -52,17 +52,17 @@ _MOVES = {MobilityKind.UNKNOWN: "not checked", MobilityKind.STAYS: UNKNOWN}
 @click.command(
     cls=Command,
     examples={
-        "vmferry status alpha": "The cluster that alpha belongs to",
-        """vmferry status --json | jq '.vms[] | select(.state == "failed") | .id'""": "Failed VMs",
+        "vmferry status alpha": "Show the cluster that alpha belongs to",
+        """vmferry status --json | jq '.vms[] | select(.state == "failed") | .id'""": (
+            "List the VMs that have failed"
+        ),
     },
 )
-@click.option(
-    "--moves", is_flag=True, help="Ask the scheduler and the doctor how each VM would move."
-)
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--moves", is_flag=True, help="Also check whether each VM can migrate live.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @takes_hosts
 def status(session: Session, moves: bool, as_json: bool) -> int:
-    """Show what is wrong now, then nodes, VMs and migrations, once."""
+    """Print the current problems, followed by the nodes, VMs and migrations."""
     backend = session.connect(replace(session.prepare(), is_brief=True))
     backend.accepts_shutdown = True
     cluster, known = run(_query(backend, moves=moves))
@@ -83,7 +83,7 @@ def status(session: Session, moves: bool, as_json: bool) -> int:
     _show(cluster, assessment, known.errors, moves=moves)
     if not moves and cluster.vms:
         say("")
-        say("`vmferry status --moves` also asks the doctor which VMs can move live.", Tone.QUIET)
+        say("`vmferry status --moves` also checks which VMs can migrate live.", Tone.QUIET)
     return 0
 
 
@@ -95,7 +95,7 @@ async def _query(backend: Backend, *, moves: bool) -> tuple[Cluster, HealthInput
 
 def _show_missing_logins(lines: Sequence[str]) -> None:
     if lines:
-        say("# Put this at the top of ~/.ssh/config, and correct it until `ssh NODE` gets in.")
+        say("# Put this at the top of ~/.ssh/config, and adjust it until `ssh NODE` works.")
         for line in (*lines, ""):
             say(line)
 
@@ -134,7 +134,7 @@ def staleness(cluster: Cluster, told: Sequence[Problem] = ()) -> Iterator[str]:
         nodes = ", ".join(stale.node for stale in group if stale.node)
         since = moment_text(min(stale.since for stale in group), cluster.taken_at)
         why = "" if _is_told(reason, told) else f": {reason}"
-        yield f"! {source}{nodes and f' on {nodes}'} has not answered since {since}{why}"
+        yield f"! {source}{nodes and f' on {nodes}'} has not responded since {since}{why}"
 
 
 def _show(cluster: Cluster, assessment: Assessment, errors: Errors, *, moves: bool) -> None:
@@ -148,7 +148,7 @@ def _show(cluster: Cluster, assessment: Assessment, errors: Errors, *, moves: bo
     for title, lines in (
         ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
-        ("Operations of vmferry", list(_operations(cluster))),
+        ("vmferry operations", list(_operations(cluster))),
         ("Failures", list(_failures(cluster, errors))),
         ("Fencing", list(_fencing(cluster))),
     ):
@@ -220,7 +220,7 @@ def _show_vms(cluster: Cluster, assessment: Assessment, *, moves: bool) -> None:
 def _vm_row(vm: VM, mobility: Mobility, *, moves: bool) -> tuple[Cell, ...]:
     notes = list(_notes(vm))
     if not moves and mobility.kind is MobilityKind.REBOOT:
-        notes.append("a move reboots it")
+        notes.append("a move would reboot it")
     state = VMState.UNKNOWN if vm.is_unidentified and vm.state is VMState.RUNNING else vm.state
     return (
         Cell(vm.id),
@@ -252,7 +252,7 @@ def _notes(vm: VM) -> Iterator[str]:
     if vm.domain and vm.domain != vm.id:
         yield f"domain {vm.domain}"
     if vm.is_unidentified:
-        yield "domain not known"
+        yield "domain unknown"
     for constraint in vm.constraints:
         yield f"constraint {constraint.id}"
 

@@ -17,18 +17,24 @@ from tui.cli.session import Session
     cls=Command,
     examples={
         "vmferry stop web1": "Shut web1 down",
-        "vmferry stop web1,web2 alpha": "Shut both down, in the cluster of alpha",
-        "vmferry stop web1 --power-off": "Cut the power to a guest that does not respond",
+        "vmferry stop web1,web2 alpha": "Shut both VMs down, in alpha's cluster",
+        "vmferry stop web1 --power-off": "Cut the power to a guest that is not responding",
     },
 )
 @VMS
-@click.option("--power-off", is_flag=True, help="Cut the power instead: unsaved data is lost.")
+@click.option(
+    "--power-off",
+    is_flag=True,
+    help="Cut the power instead of shutting down. Unsaved data is lost.",
+)
 @takes_consent
 def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> int:
-    """Shut VM down, and keep it stopped until `vmferry start`.
+    """Shut VM down, and keep it stopped until you run `vmferry start`.
 
-    Shows which other guests would be stopped because they depend on it, and asks first. VM may
-    also be another resource, a group or a clone.
+    VM can also be another resource, a group or a clone.
+
+    vmferry shows which other guests would be stopped because they depend on VM, and asks for
+    confirmation.
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
     return run_change(

@@ -30,14 +30,14 @@ from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject, state_words, vm_subject, vms_subject
 from tui.cli.session import Session
 
-_NONE = "you have changed nothing on this cluster with vmferry yet"
+_NONE = "you have not changed anything on this cluster with vmferry yet"
 
 
 @click.command(
     cls=Command,
     examples={
         "vmferry undo --list": "Show the last actions, and how to undo each of them",
-        "vmferry undo": "Undo the last one; asks first",
+        "vmferry undo": "Undo the last one, after confirmation",
     },
 )
 @click.option(
@@ -52,10 +52,12 @@ _NONE = "you have changed nothing on this cluster with vmferry yet"
 )
 @takes_consent
 def undo(session: Session, given: ChangeOptions, only_list: bool, number: int) -> int:
-    """Undo the last thing that you did to this cluster with vmferry.
+    """Undo the last change that you made to this cluster with vmferry.
 
-    Restores the values that were there before. Shows what Pacemaker would do, and asks first.
-    VMs that were moved together move back together. --list says what cannot be undone, and why.
+    This restores the previous values. VMs that were moved together move back together. --list shows
+    which actions cannot be undone, and why.
+
+    vmferry shows what Pacemaker would do, and asks for confirmation.
     """
     if only_list:
         return run(_list(session.connect(session.prepare(live_for="undo")), as_json=given.as_json))
@@ -89,7 +91,9 @@ async def _offer_moves(cli: Invocation, proposal: MoveProposal, past: PastAction
 
     def require_all() -> None:
         if left := [vm for vm, _ in past.moves if vm not in vms]:
-            raise WorkflowFailed(f"{all_of(left)} could not move back", fix="the plan says why")
+            raise WorkflowFailed(
+                f"{all_of(left)} could not move back", fix="see the plan for the reason"
+            )
 
     several = Subject(
         {"vm": None},

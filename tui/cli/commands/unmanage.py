@@ -8,9 +8,10 @@ from tui.cli.runner.change import vm_command
 unmanage = vm_command(
     "unmanage",
     ChangeKind.UNMANAGE,
-    """Set is-managed=false on VM. Pacemaker still monitors it and reports failures.
+    """Stop Pacemaker from starting, stopping or moving VM, by setting is-managed=false.
 
-    Use `maintenance` if it should not be monitored either.
+    Pacemaker still monitors the VM and reports failures. To turn off monitoring as well, use
+    `vmferry maintenance`.
     """,
-    {"vmferry unmanage web1": "Pacemaker leaves web1 alone, even if it fails"},
+    {"vmferry unmanage web1": "Have Pacemaker leave web1 alone, even if it fails"},
 )

@@ -33,13 +33,13 @@ from tui.cli.session import Session
 @click.argument("node", shell_complete=names_of("nodes"))
 @takes_change_options()
 def unstandby(session: Session, given: ChangeOptions, node: str) -> int:
-    """End the standby of NODE, so that it can run VMs again.
+    """Take NODE out of standby, so that it can run VMs again.
 
-    Shows which VMs Pacemaker would move back by itself, and asks first. Then it lists the others
-    that were on NODE before it was evacuated, and can migrate back live. `vmferry failback`
-    moves them all.
+    vmferry shows which VMs Pacemaker would move back by itself, and asks for confirmation.
+    Afterwards it lists the other VMs that were on NODE before the evacuation and can migrate back
+    live. `vmferry failback` moves them all back.
 
-    Other tools call this uncordon, or the end of maintenance mode.
+    Other tools call this uncordon, or leaving maintenance mode.
     """
     return invoke(session, given, "unstandby", partial(_unstandby, node))
 
@@ -65,6 +65,6 @@ async def _suggest_failback(cli: Invocation, proposal: Proposal[FormerVMs]) -> N
         if vms := [*await find_returns(proposal.context, former.node, former.away)]:
             cli.printer.print_text(f"`{command}` moves {some_of(vms)} back")
     except VmferryError as error:
-        cli.printer.print_text(f"which VMs could migrate back is not known: {error}")
+        cli.printer.print_text(f"cannot tell which VMs could migrate back: {error}")
     if former.doubt:
         cli.printer.print_text(former.describe_doubt())

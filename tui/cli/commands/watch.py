@@ -41,13 +41,13 @@ _TONE = {
 @click.command(
     cls=Command,
     examples={
-        "vmferry watch alpha": "What happens in alpha's cluster, as it happens",
+        "vmferry watch alpha": "Follow the events in alpha's cluster",
     },
 )
-@click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, one object per line.")
 @takes_hosts
 def watch(session: Session, as_json: bool) -> int:
-    """Print a line for each event, until Ctrl-C."""
+    """Print a line for each event as it happens, until you press Ctrl-C."""
     target = session.prepare(live_for="watch")
     for error in hook_errors(target.hooks):
         say(f"! {error}", Tone.WARNING, err=True)

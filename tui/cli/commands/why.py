@@ -57,21 +57,22 @@ _ROWS_OF_ERROR = 2
 @click.command(
     cls=TimedCommand,
     examples={
-        "vmferry why web1": "Why web1 is where it is, and what happened to it",
-        "vmferry why web1 --at 02:13": "What happened to it at 02:13",
+        "vmferry why web1": "Explain why web1 is where it is, and what happened to it",
+        "vmferry why web1 --at 02:13": "Explain what happened to it at 02:13",
     },
 )
 @click.argument("subject", metavar="VM|NODE", shell_complete=names_of("vms", "nodes"))
-@click.option("--at", metavar="TIME", help="When it happened, such as 02:13 or -3h.")
+@click.option("--at", metavar="TIME", help="When the event happened, such as 02:13 or -3h.")
 @click.option("--verbose", is_flag=True, help="Show all events and scores, not just one screen.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON document.")
 @takes_hosts
 def why(session: Session, subject: str, at: str | None, verbose: bool, as_json: bool) -> int:
-    """Explain the state of VM or NODE, what happened to it, and what would have prevented it.
+    """Explain the state of VM or NODE, what happened to it, and what would have prevented that.
 
-    Explains the most serious event of the last 12 hours, or else the last one before them; with
-    --at, the one around TIME. The answers come from Pacemaker's own records and scheduler; nothing
-    is changed.
+    vmferry explains the most serious event of the last 12 hours. If there was none, it explains the
+    latest earlier event. With --at, it explains the event around TIME.
+
+    The answers come from Pacemaker's own history and scheduler. Nothing is changed.
     """
     target = session.prepare()
     now = current_time()
@@ -141,7 +142,7 @@ async def _of_now(
         if record is not None:
             parts += _record_parts(record, explanation, began, verbose=screen.verbose)
         if asks_doctor and known.report is None and not fixes(explanation):
-            text = "! not known what the doctor finds; run `vmferry doctor`"
+            text = "! the live migration checks did not finish; run `vmferry doctor`"
             parts.append(line(Rank.DOUBT, text, Tone.WARNING))
         _show(screen, parts, explanation)
         if fixes(explanation):
@@ -234,7 +235,7 @@ async def _finding_parts(
             if any(finding.seen in cause.text for cause in told):
                 continue
             where = f" on {finding.node}" if finding.node else ""
-            seen = with_reason(f"the doctor finds{where}", finding.seen)
+            seen = with_reason(f"the doctor found{where}", finding.seen)
             fix = [(f"  {each.bullet}{each}", Tone.QUIET) for each in fix_lines(report, [finding])]
             parts.append(Part(Rank.ADVICE, [(seen, Tone.BAD), *fix]))
     return parts

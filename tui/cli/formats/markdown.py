@@ -110,15 +110,15 @@ def _present(material: Material) -> Iterator[str]:
 
 def _failures(material: Material) -> Iterator[str]:
     if material.cluster.failures:
-        yield from ("", "## Failures that Pacemaker remembers", "")
+        yield from ("", "## Failures recorded by Pacemaker", "")
     for failure in material.cluster.failures:
         when = f"{moment(failure.at)} " if failure.at else ""
         yield f"- {when}{plain(failure_text(failure, material.errors))}"
 
 
 def _nodes(cluster: Cluster) -> Iterator[str]:
-    quorum = {True: "yes", False: "no", None: "not known"}[cluster.quorum]
-    fencing = {True: "on", False: "off", None: "not known"}[cluster.fencing_enabled]
+    quorum = {True: "yes", False: "no", None: "unknown"}[cluster.quorum]
+    fencing = {True: "on", False: "off", None: "unknown"}[cluster.fencing_enabled]
     yield ""
     yield (
         f"Quorum: {quorum}. DC: {plain(cluster.dc or 'none')}. Fencing: {fencing}. "
@@ -167,9 +167,9 @@ def _why(why: Explanation) -> Iterator[str]:
     for fix in fixes(why):
         yield f"- Fix: {plain(fix)}"
     for each in why.remainders:
-        yield f"- Still in the way: {plain(remainder_text(each))}"
+        yield f"- Still a problem: {plain(remainder_text(each))}"
     for saving in why.savings:
-        yield f"- It would not have happened {plain(saving_text(saving))}"
+        yield f"- This would not have happened {plain(saving_text(saving))}"
     for doubt in why.doubts:
         yield f"- Not known: {plain(doubt)}"
 

@@ -183,7 +183,7 @@ def _list_details(proposal: AnyProposal) -> Iterator[str]:
 
 def _format(command: Command) -> str:
     where = f" (on {command.node})" if command.node else ""
-    reads = " (reads the definition from standard input; --json has it)" if command.stdin else ""
+    reads = " (reads the definition from standard input; --json shows it)" if command.stdin else ""
     return f"$ {command}{where}{reads}"
 
 

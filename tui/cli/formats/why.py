@@ -47,7 +47,7 @@ def summary_parts(past: Explanation, told: str, now: float) -> Iterator[Part]:
     for fix in fixes(past, told):
         yield line(Rank.ADVICE, f"fix: {fix}")
     for each in past.remainders:
-        yield line(Rank.ADVICE, f"still in the way: {remainder_text(each)}", Tone.WARNING)
+        yield line(Rank.ADVICE, f"still a problem: {remainder_text(each)}", Tone.WARNING)
 
 
 def history_parts(past: Explanation, now: float, *, verbose: bool) -> Iterator[Part]:
@@ -64,7 +64,7 @@ def history_parts(past: Explanation, now: float, *, verbose: bool) -> Iterator[P
         decided = decision_text(past.decision) if verbose else brief_decision(past.decision, past)
         yield line(Rank.REASON, f"at {moment_text(past.decided_at, now)} {decided}", Tone.STRONG)
     for saving in past.savings:
-        yield line(Rank.REASON, f"it would not have happened {saving_text(saving)}", Tone.GOOD)
+        yield line(Rank.REASON, f"this would not have happened {saving_text(saving)}", Tone.GOOD)
     for outage in past.others:
         yield line(Rank.REASON, f"also: {outage_text(outage)}", Tone.QUIET)
     for doubt in past.doubts:

@@ -33,14 +33,16 @@ from tui.cli.session import Session
 Choose = Callable[[Cluster, str], Change | str]
 """Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
 _FOR_NODES = {
-    "restart": "`vmferry rolling-reboot {0}` empties and reboots it",
-    "stop": "`vmferry evacuate {0}` empties it, and `vmferry shutdown-cluster` stops all nodes",
-    "start": "`vmferry unstandby {0}` ends its standby, and `vmferry start-cluster` a shutdown",
+    "restart": "`vmferry rolling-reboot {0}` evacuates and reboots it",
+    "stop": "`vmferry evacuate {0}` evacuates it, and `vmferry shutdown-cluster` stops all nodes",
+    "start": "`vmferry unstandby {0}` ends its standby, and `vmferry start-cluster` starts all "
+    "nodes",
 }
 """What to do instead, for commands that are mistakenly given a node."""
 takes_consent = takes_change_options(
-    yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
-    allow_reboot="With --yes: accept that such guests will be stopped.",
+    yes="Do not ask for confirmation. The command is refused if it would stop a guest that you "
+    "did not ask to stop.",
+    allow_reboot="With --yes: allow stopping guests that you did not ask to stop.",
 )
 
 
@@ -114,7 +116,7 @@ async def _offer_changes(cli: Invocation, names: Sequence[str], choose: Choose) 
     def require_all() -> None:
         now = {row.vm: choose(cli.backend.cluster, row.vm) for row in proposal.table.rows}
         if left := [vm for vm, change in now.items() if not isinstance(change, AlreadySo)]:
-            raise WorkflowFailed(f"skipped {some_of(left)}", fix="the plan says why")
+            raise WorkflowFailed(f"skipped {some_of(left)}", fix="see the plan for the reason")
 
     document = {"change": kind.value, "vm": None, "node": None, **actions_document(proposal)}
     await cli.offer(proposal, document, subject, require_complete=require_all)

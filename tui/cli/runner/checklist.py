@@ -100,7 +100,7 @@ class ChecklistPrinter:
         active = [vm for vm in checklist.vms if vm.status is Status.ACTIVE]
         lines = format_items(checklist, active)
         if checklist.step or not lines:
-            lines.append(Cell(checklist.step or f"still at work, {count_done(checklist.items)}"))
+            lines.append(Cell(checklist.step or f"still working, {count_done(checklist.items)}"))
         self.say(lines)
         self._reminder_at = time.monotonic() + _REMINDS_EVERY_S
 

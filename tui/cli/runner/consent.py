@@ -49,7 +49,7 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
     if stakes.losses and not given.allow_state_loss:
         await _expect(shown, f"Type {LOSE} to accept that {_list_losses(shown)}: ", LOSE)
     if stakes.needs_unchecked and not given.allow_unchecked:
-        await _expect(shown, f"Type {UNCHECKED} to go on without these checks: ", UNCHECKED)
+        await _expect(shown, f"Type {UNCHECKED} to continue without these checks: ", UNCHECKED)
     return shown
 
 
@@ -66,7 +66,7 @@ async def _offer_whole_plan(proposal: AnyProposal, given: ChangeOptions, word: s
     else:
         return False
     show_proposal(proposal, err=True, details=given.shows_details, verbose=given.verbose)
-    return await ask(f"Type {word} to {purpose}, or Enter to do without: ") == word
+    return await ask(f"Type {word} to {purpose}, or press Enter to skip that: ") == word
 
 
 def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
@@ -86,7 +86,7 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
         _refuse_risks_to_guests(proposal)
     if proposal.stakes.overfilled and not given.allow_overfill:
         why = f"--yes does not cover overfilling {some_of(proposal.stakes.overfilled)}"
-        raise _refuse(proposal, why, "add --allow-overfill to accept it; ")
+        raise _refuse(proposal, why, "add --allow-overfill to allow it; ")
     if proposal.stakes.losses and not given.allow_state_loss:
         why = f"--yes does not cover a loss of state: {_list_losses(proposal)}"
         raise _refuse(
@@ -104,12 +104,14 @@ def _refuse_risks_to_guests(proposal: AnyProposal) -> None:
     that the guest of web1 is stopped, but not that others are."""
     busy = [vm for verdict in proposal.migrations.verdicts for vm in verdict.busy]
     if busy:
-        why = f"{some_of(busy)} cannot migrate while libvirt runs a backup or another job on it"
-        raise _refuse(proposal, why, "wait for it to end, then try again; ")
+        why = (
+            f"{some_of(busy)} cannot migrate while libvirt is running a backup or another job on it"
+        )
+        raise _refuse(proposal, why, "wait for the job to finish, then try again; ")
     others = [vm for vm in proposal.stakes.stopped if vm not in proposal.stakes.requested]
     if others:
-        why = f"--yes does not cover the stop or reboot of {', '.join(others)}"
-        raise _refuse(proposal, why, "add --allow-reboot to accept it; ")
+        why = f"--yes does not cover stopping or rebooting {', '.join(others)}"
+        raise _refuse(proposal, why, "add --allow-reboot to allow it; ")
     failing = [vm for verdict in proposal.migrations.verdicts for vm in verdict.expected_failures]
     if failing:
         why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
@@ -155,6 +157,6 @@ async def ask(question: str) -> str:
         loop.remove_reader(descriptor)
     line = sys.stdin.readline()
     if not line:
-        what = "not confirmed: the input ended before an answer"
+        what = "not confirmed: the input ended before an answer was given"
         raise Refused(what, fix="nothing was changed")
     return line.strip()

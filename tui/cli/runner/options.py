@@ -37,24 +37,25 @@ class ChangeOptions(Struct, frozen=True):
 ALLOW_UNCHECKED = click.option(
     "--allow-unchecked",
     is_flag=True,
-    help="With --yes: go on although it could not be checked whether a guest's data is safe.",
+    help="With --yes: continue even if vmferry could not check that a guest's data is safe.",
 )
 ALLOW_STATE_LOSS = click.option(
     "--allow-state-loss",
     is_flag=True,
-    help="With --yes: accept that guests lose what the plan names, such as the state of a TPM.",
+    help="With --yes: allow guests to lose the state that the plan lists, such as the contents of "
+    "a TPM.",
 )
 ALLOW_OVERFILL = click.option(
     "--allow-overfill",
     is_flag=True,
-    help="With --yes: accept that a node gets more VMs than it has free memory for.",
+    help="With --yes: allow a node to get more VMs than it has free memory for.",
 )
 VERBOSE = click.option("--verbose", is_flag=True, help="Also show the steps and the commands.")
 
 
 def takes_change_options(
-    yes: str = "Do not ask. Refused if a guest would be rebooted.",
-    allow_reboot: str | None = "With --yes: accept that guests are rebooted.",
+    yes: str = "Do not ask for confirmation. The command is refused if a guest would be rebooted.",
+    allow_reboot: str | None = "With --yes: allow guests to be rebooted.",
     hosts: Callable[[Callable[..., int]], Callable[..., Any]] = takes_hosts,
 ) -> Callable[[Callable[..., int]], Callable[..., int]]:
     """Add these options and the HOST arguments to a command, which gets `ChangeOptions` after its
@@ -68,7 +69,7 @@ def takes_change_options(
         ALLOW_UNCHECKED,
         DRY_RUN,
         VERBOSE,
-        click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout."),
+        click.option("--json", "as_json", is_flag=True, help="Print JSON, one object per line."),
         hosts,
     )
 
@@ -85,4 +86,4 @@ def takes_change_options(
     return add
 
 
-takes_harmless_options = takes_change_options(yes="Do not ask.", allow_reboot=None)
+takes_harmless_options = takes_change_options(yes="Do not ask for confirmation.", allow_reboot=None)

@@ -49,7 +49,8 @@ async def finish_interrupted(
         if dry_run:
             entry.release()
             printer.print_text(
-                f"cut short earlier: {what}; a run without --dry-run finishes it first"
+                f"an earlier run was interrupted while {what}; without --dry-run, vmferry would "
+                "finish that first"
             )
         elif entry in found.unproven and not await _is_of_this_cluster(what):
             entry.release()
@@ -58,12 +59,12 @@ async def finish_interrupted(
             spared.append(entry)
         elif except_moves_of and _would_delay_abort(backend.cluster, entry, except_moves_of):
             entry.release()
-            printer.print_text(f"an earlier run was {what}: the next command finishes that")
+            printer.print_text(f"an earlier run was {what}; the next command will finish that")
         elif await _granted(what, printer, yes=yes):
             await finish_entry(backend, entry, printer)
         else:
             entry.release()
-            printer.print_text("it remains unfinished until the next start")
+            printer.print_text("that operation stays unfinished until you next run vmferry")
     for fix in waiting(journal, backend.cluster):
         printer.print_text(str(fix))
     return tuple(spared)
@@ -85,7 +86,7 @@ def _would_delay_abort(cluster: Cluster, entry: JournalEntry, vm: str) -> bool:
 
 async def _is_of_this_cluster(what: str) -> bool:
     """--yes does not answer this: a wrong guess would leave the other cluster's work undone."""
-    question = f"An earlier run was {what}, but only the names fit. Was it on this cluster? [y/N] "
+    question = f"An earlier run was {what} on a cluster with these names. Was it this one? [y/N] "
     return (await ask(question)).lower() in ("y", "yes")
 
 
@@ -94,9 +95,11 @@ async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:
         printer.print_text(f"an earlier run was {what}: finishing that first")
         return True
     if not can_ask():
-        printer.print_text(f"an earlier run was cut short while {what}; --yes finishes that first")
+        printer.print_text(
+            f"an earlier run was interrupted while {what}; add --yes to finish that first"
+        )
         return False
-    answer = await ask(f"An earlier run was cut short while {what}. Finish that first? [Y/n] ")
+    answer = await ask(f"An earlier run was interrupted while {what}. Finish that first? [Y/n] ")
     return answer.lower() in ("", "y", "yes")
 
 
@@ -112,7 +115,9 @@ async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressP
             printer.print_text(error.ending)
     except asyncio.CancelledError:
         if not await finish_after_hang_up(backend, journal, printer, of_other_runs):
-            printer.print_text("detached: it remains unfinished until the next start")
+            printer.print_text(
+                "detached: that operation stays unfinished until you next run vmferry"
+            )
         raise
 
 

@@ -36,8 +36,8 @@ from tui.cli.session import Session
 
 _CONNECT_EVERY_S = 5.0
 _NEXT_TIME = "the next time you open the board or run a command that changes this cluster"
-NEXT_START = f"vmferry finishes this {_NEXT_TIME}"
-NEXT_CLEANUP = f"vmferry cleans up {_NEXT_TIME}"
+NEXT_START = f"vmferry will finish this {_NEXT_TIME}"
+NEXT_CLEANUP = f"vmferry will clean up {_NEXT_TIME}"
 QUEUE_DETACHED = f"detached: running migrations continue, and no others will start. {NEXT_CLEANUP}"
 
 
@@ -146,7 +146,7 @@ def invoke(
     if target.read_only and not given.dry_run:
         raise Refused(
             f"read-only: {command} would change the cluster",
-            fix="leave out --read-only, here or in the configuration file",
+            fix="leave out --read-only, or remove read_only from the configuration file",
         )
     context = Context(session.connect(target), Journal.default(), policy=target.policy)
 
@@ -159,7 +159,7 @@ def invoke(
             async with asyncio.timeout(within_s):
                 await _open(context.backend, printer, wait_s)
         except TimeoutError:
-            raise TimedOut("no node has answered in time", fix="nothing was changed") from None
+            raise TimedOut("no node responded in time", fix="nothing was changed") from None
         try:
             if limitation := context.backend.cluster.limitation:
                 raise Refused(limitation)

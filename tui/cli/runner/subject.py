@@ -79,7 +79,7 @@ def state_words(backend: Backend, vm_id: str) -> str:
     if any(each.resource == vm_id and each.prefers for each in backend.cluster.records):
         removal = advise_on_move_constraint(backend.cluster, vm_id)
         still = f"; cli-prefer-{vm_id} is still set, so run `{removal}` once {vm_id} has settled"
-    kept = "; it is in maintenance mode: `vmferry abort` ends that" if vm.own_maintenance else ""
+    kept = "; it is in maintenance mode, which `vmferry abort` ends" if vm.own_maintenance else ""
     return f"{vm_id} {state_text(vm)}{where}{still}{kept}"
 
 
@@ -93,5 +93,5 @@ def node_state_words(backend: Backend, name: str) -> str:
     cluster = backend.cluster
     node = cluster.node(name)
     if node is None or cluster.stale_pacemaker() is not None:
-        return f"the state of {name} is not known"
+        return f"the state of {name} is unknown"
     return f"{name} is {node_state_text(node.state)}"
