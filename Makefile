@@ -63,8 +63,9 @@ demo: $(STAMP)
 # A tenth of the tests takes most of the time: those of whole commands and of the board.
 ALL_TESTS   := unit simulated simulation contract
 QUICK_TESTS := unit contract simulated/operations/staged simulated/tui/test_move.py \
-  simulated/tui/test_drops_in_a_row.py simulated/test_commands_and_views.py \
-  simulated/test_other_cib.py simulation/test_simulation.py
+  simulated/tui/test_drops_in_a_row.py simulated/tui/test_lost_screen.py \
+  simulated/tui/test_planned_events.py simulated/cli/test_status.py \
+  simulated/test_commands_and_views.py simulated/test_other_cib.py simulation/test_simulation.py
 
 # These tests hardly wait, and each worker imports them all: one for each core is enough.
 test: JOBS = $(shell nproc)
@@ -111,8 +112,8 @@ size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
-# output names it. Exit code 12 (tests/support/second_try.py) says that every test has run, and
-# that no guest was harmed.
+# output and the summary of .ci/run name it. Exit code 12 (tests/support/second_try.py) says that
+# every test has run, and that no guest was harmed.
 LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
   VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
@@ -120,7 +121,8 @@ LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
 test-lab: $(STAMP) $(filter dist,$(SUITE))
 	$(LAB_TESTS) --first-try; status=$$?; [ $$status = 12 ] || exit $$status; \
 	  echo 'SECOND TRY of what failed:'; \
-	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v
+	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v \
+	    --second-try='$(strip $(SUITE) $(RELEASE) $(PROFILE))'
 
 test-search: $(STAMP)
 	VMFERRY_LAB_RELEASE=$(RELEASE) PYTHONPATH=tests $(BIN)/python -m search \

@@ -1,11 +1,15 @@
 """pytest plugin: an exit code of its own for a run that a second try of its failures can complete.
 
 Exit code 1 does not say that. It also stands for a crash, a lab that cannot be built, and a skip.
+The second try lists the tests that pass, for the summary of `.ci/run`.
 """
+
+import os
 
 import pytest
 
 WORTH_A_SECOND_TRY = 12
+LIST_VARIABLE = "VMFERRY_TEST_SECOND_TRIES"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -14,6 +18,24 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help=f"exit with {WORTH_A_SECOND_TRY} if all tests have run, and some have failed",
     )
+    parser.addoption(
+        "--second-try",
+        metavar="SUITE",
+        help=f"append each test that passes, with SUITE, to the file that ${LIST_VARIABLE} names",
+    )
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    suite = terminalreporter.config.getoption("second_try")
+    path = os.environ.get(LIST_VARIABLE)
+    if not suite or not path:
+        return
+    reports = terminalreporter.stats
+    failed_in_teardown = {each.nodeid for each in reports.get("error", ())}
+    with open(path, "a") as file:
+        for report in reports.get("passed", ()):
+            if report.nodeid not in failed_in_teardown:
+                print(f"{report.nodeid} ({suite})", file=file)
 
 
 @pytest.hookimpl(wrapper=True)

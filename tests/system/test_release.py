@@ -2,6 +2,8 @@
 
 import os
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 
@@ -85,3 +87,56 @@ def test_a_second_try_cannot_hide_a_test_that_has_not_run(tmp_path, workers, las
     command = [sys.executable, "-m", "pytest", *plugins, f"-n{workers}", "--first-try"]
     ended = subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, check=False)
     assert ended.returncode == status
+
+
+LATE_TESTS = """
+import pathlib, pytest
+
+@pytest.fixture
+def guest():
+    yield
+    assert False
+
+def test_sound(): pass
+
+def test_late():
+    was_tried = pathlib.Path("tried").exists()
+    pathlib.Path("tried").touch()
+    assert was_tried
+"""
+LATE = [
+    "== These tests passed only at their second try:",
+    "==   test_days.py::test_late (usual)",
+]
+
+
+@pytest.mark.parametrize(
+    ("tests", "has_passed", "summary"),
+    [
+        ("def test_sound(): pass", True, ["== No test passed only at its second try."]),
+        (LATE_TESTS, True, LATE),
+        (f"{LATE_TESTS}\ndef test_harmful(guest): pass", False, LATE),
+    ],
+    ids=["sound", "late", "harmful"],
+)
+def test_the_summary_of_ci_names_what_passed_only_at_its_second_try(
+    tmp_path, tests, has_passed, summary
+):
+    """Only the recipe of `make test-lab` runs, on these tests. All other stages pass at once."""
+    (tmp_path / "test_days.py").write_text(tests)
+    lab_tests = shlex.join([sys.executable, "-m", "pytest", "-p", "support.second_try"])
+    lab_tests += " -p xdist.plugin"
+    recipe = [shutil.which("make"), "-n", "-f", str(ROOT / "Makefile"), "test-lab"]
+    recipe += ["STAMP=", f"LAB_TESTS={lab_tests}"]
+    make = tmp_path / "make"
+    make.write_text(
+        '#!/bin/sh\n[ "$*" = test-lab ] || exit 0\n'
+        f'cd "$(dirname "$0")" && sh -c "$({shlex.join(recipe)})"\n'
+    )
+    make.chmod(0o755)
+    environment = ENVIRONMENT | {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    ended = subprocess.run(
+        [ROOT / ".ci/run"], env=environment, capture_output=True, text=True, check=False
+    )
+    assert (ended.returncode == 0) is has_passed, ended.stdout + ended.stderr
+    assert ended.stdout.partition("the whole run\n")[2].splitlines() == summary
